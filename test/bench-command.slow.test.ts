@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { byTier } from './tiers'
 
 const ROOT = join(__dirname, '..')
 
@@ -16,14 +17,17 @@ test('npm run bench: no name: lists every benchmark', () => {
   expect(listed).toEqual(FILES.map(nameOf).sort())
 })
 
-test.each(FILES)('npm run bench: --help for %s: shows the command and its flags', (file) => {
-  const { status, stdout } = bench(nameOf(file), '--help')
-  expect(status).toBe(0)
-  expect(stdout).toContain(`npm run bench -- ${nameOf(file)}`)
-  const source = readFileSync(join(ROOT, 'bench', file), 'utf8')
-  const flags = source.match(/[a-z-]+(?='?: \{ type: '(string|boolean)')/g) ?? []
-  expect(flags.filter((flag) => !stdout.includes(`--${flag}`))).toEqual([])
-})
+test.each(byTier(FILES.slice(0, 2), FILES))(
+  'npm run bench: --help for %s: shows the command and its flags',
+  (file) => {
+    const { status, stdout } = bench(nameOf(file), '--help')
+    expect(status).toBe(0)
+    expect(stdout).toContain(`npm run bench -- ${nameOf(file)}`)
+    const source = readFileSync(join(ROOT, 'bench', file), 'utf8')
+    const flags = source.match(/[a-z-]+(?='?: \{ type: '(string|boolean)')/g) ?? []
+    expect(flags.filter((flag) => !stdout.includes(`--${flag}`))).toEqual([])
+  },
+)
 
 test('npm run bench: an unknown name: exit code 2, and the list', () => {
   const { status, stderr } = bench('constructor')

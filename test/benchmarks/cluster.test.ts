@@ -150,7 +150,7 @@ deepTest(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: queues, small: jobs and transactions on one node, beside Redis where it is installed',
   () => {
     const args = ['--small', '--json', '--only', 'bullmq,transactions', '--nodes', '1']

@@ -156,7 +156,7 @@ deepTest(
   STORAGE_TIMEOUT_MS,
 )
 
-test('benchmarks: short ranges, small: has a figure for each read and state', () => {
+deepTest('benchmarks: short ranges, small: has a figure for each read and state', () => {
   const { results } = JSON.parse(run('bench/short-ranges.js', '--small', '--json')) as {
     results: { micros: Record<string, number> }[]
   }
@@ -210,10 +210,13 @@ deepTest('benchmarks: placement: prints the table of balance and movement', () =
   expect(output).toContain('partitionOf')
 })
 
-test('benchmarks: scripts, small: CPU time for a job of BullMQ and for a single command', () => {
-  const rows = run('bench/scripts.js', '--small').trim().split('\n').slice(2)
-  expect(rows).toEqual([
-    expect.stringMatching(/^\| three scripts of BullMQ, for one job \| +[\d,.]+ µs \|$/),
-    expect.stringMatching(/^\| a script with one INCR +\| +[\d,.]+ µs \|$/),
-  ])
-})
+deepTest(
+  'benchmarks: scripts, small: CPU time for a job of BullMQ and for a single command',
+  () => {
+    const rows = run('bench/scripts.js', '--small').trim().split('\n').slice(2)
+    expect(rows).toEqual([
+      expect.stringMatching(/^\| three scripts of BullMQ, for one job \| +[\d,.]+ µs \|$/),
+      expect.stringMatching(/^\| a script with one INCR +\| +[\d,.]+ µs \|$/),
+    ])
+  },
+)

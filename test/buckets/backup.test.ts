@@ -5,10 +5,13 @@ import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
 import { cassio, startCassio } from '../integration/processes'
 import { CLIENT_DEADLINES, Cleanup, until } from '../integration/world'
+import { byTier } from '../tiers'
 import { startSeaweed, testWithSeaweed } from './seaweed'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
+
+const KEYS = byTier(4, 40)
 
 const linesOf = (text: string) =>
   text
@@ -21,7 +24,7 @@ testWithSeaweed(
   async () => {
     const [seaweed, cluster, directory] = await Promise.all([
       startSeaweed(cleanup),
-      startCluster({ nodes: 1, node: { repairLagMs: 10 } }),
+      startCluster({ nodes: 1, node: { repairLagMs: 10, partitionBits: byTier(10, 12) } }),
       cleanup.directory(),
     ])
     cleanup.add(() => cluster.close())
@@ -29,7 +32,7 @@ testWithSeaweed(
     cleanup.add(() => client.disconnect())
     await client.connect()
     await client.files.put(randomBytes(9_000_000))
-    await client.setMany(Array.from({ length: 40 }, (_, i) => [`key/${i}`, randomBytes(500_000)]))
+    await client.setMany(Array.from({ length: KEYS }, (_, i) => [`key/${i}`, randomBytes(500_000)]))
     await client.repair()
     const keyFile = join(directory, 'backup.key')
     await writeFile(keyFile, (await cassio(['secret'], cleanup)).stdout)
@@ -51,7 +54,7 @@ testWithSeaweed(
     const full = async () => linesOf((await start('backup --full --keep 1ms').exited).stdout)[0]
     const kept = [await full(), await full()]
     expect(kept[1]).toMatchObject({ copiedFileBytes: 0, warnings: [] })
-    expect(kept[1].deleted.bytes).toBeGreaterThan(20_000_000)
+    expect(kept[1].deleted.bytes).toBeGreaterThan(KEYS * 500_000)
     const { code, stdout } = await start('backups --verify').exited
     const listed = kept.map(({ point }) => ({ point, verified: true, fileBytes: 9_000_000 }))
     expect([code, linesOf(stdout)]).toMatchObject([0, listed])

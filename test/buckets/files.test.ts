@@ -9,6 +9,7 @@ import { all } from '../../packages/bucket/test/model'
 import { unpackReleased } from '../formats/released'
 import { Cluster, cassio, ROOT } from '../integration/processes'
 import { CLIENT_DEADLINES, Cleanup, until } from '../integration/world'
+import { deepOnly } from '../tiers'
 import { startSeaweed, testWithSeaweed } from './seaweed'
 
 const ADDRESS = 's3://acme/files'
@@ -68,7 +69,7 @@ testWithSeaweed(
     const sizes = (await all(bucket.list(''))).map((object) => object.bytes).sort((a, b) => b - a)
     expect(sizes).toEqual([OBJECT_BYTES, 2 * CHUNK_BYTES + 1])
 
-    for (const release of ['641741d', 'f8d857f6'] as const) {
+    for (const release of ['641741d', ...deepOnly('f8d857f6')] as const) {
       const { sdk } = await unpackReleased(await cleanup.directory(), release)
       const earlier = new sdk.CassioClient({
         contactPoints: cluster.addresses,

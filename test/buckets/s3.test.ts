@@ -3,6 +3,7 @@ import { openBucket } from '@cassiopeia/bucket'
 import { forEachLimited, nodePortsWithHttp } from '@cassiopeia/env'
 import { all, compareWithModel } from '../../packages/bucket/test/model'
 import { Cleanup, seededRandom } from '../integration/world'
+import { byTier } from '../tiers'
 import { startSeaweed, testWithSeaweed } from './seaweed'
 
 const cleanup = new Cleanup()
@@ -15,9 +16,11 @@ testWithSeaweed('s3: a real server: signatures, ranges, pages and errors', async
     openBucket(address, ports, { variables: { ...seaweed.variables, ...more } })
   const bucket = open('s3://acme/a prefix+ü')
   // SeaweedFS goes on listing a folder after its last object was deleted.
-  await compareWithModel(bucket, seededRandom('s3').u32(), 200, { listsEmptyFolders: true })
+  await compareWithModel(bucket, seededRandom('s3').u32(), byTier(60, 200), {
+    listsEmptyFolders: true,
+  })
 
-  const pack = randomBytes(16 * 1024 * 1024)
+  const pack = randomBytes(byTier(2, 16) * 1024 * 1024)
   await bucket.put('pack', pack)
   expect((await bucket.get('pack'))!.equals(pack)).toBe(true)
 

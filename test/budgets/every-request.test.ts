@@ -32,7 +32,7 @@ const TURN_MS_MAX = 1_500
 /** Memory is measured after this many kinds of requests, and for each only if it has grown. */
 const KINDS_TOGETHER = 8
 /** The gate sends one of this many groups of kinds, and the search sends all. */
-const STRIDE = byTier(12, 1)
+const STRIDE = byTier(24, 1)
 
 /** Sends a round of requests of one kind. Larger rounds bring a limit within reach sooner. */
 type Round = (repeats: number) => Promise<unknown>

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { byTier, deepOnly } from '../tiers'
 import { Http2Caller, NativeCaller, RedisCaller, type Words } from './callers'
 import { type Cost, MeasuredNode, MIB, times, unique } from './measured-node'
 
@@ -46,7 +47,7 @@ async function ask(...commands: readonly Words[]): Promise<string> {
 describe('budgets: without a login:', () => {
   useNode(SECRET)
 
-  test.each(['http', 'https'])(
+  test.each(['https', ...deepOnly('http')])(
     'unread pages by HTTP/2 (%s): the oldest are reset',
     async (scheme) => {
       const caller = await Http2Caller.dial(node, { isReading: false, scheme })
@@ -82,7 +83,7 @@ describe('budgets: with a login:', () => {
 
   test('texts of script errors: only short first words are counted', async () => {
     const script = 'return {err = ARGV[1] .. " " .. string.rep("x", 2^20)}'
-    await ask(...times(100, () => ['EVAL', script, 0, unique(20)]))
+    await ask(...times(byTier(24, 100), () => ['EVAL', script, 0, unique(20)]))
     await ask(...times(200, () => ['EVAL', 'return {err = ARGV[1] .. " x"}', 0, unique(8)]))
     await expectCost(16, 500)
   })
@@ -97,9 +98,9 @@ describe('budgets: with a login:', () => {
   })
 
   test.each([
-    ['SUBSCRIBE', 200, 16_000, 'subscribe to fewer channels'],
+    ['SUBSCRIBE', byTier(110, 200), 16_000, 'subscribe to fewer channels'],
     ['PSUBSCRIBE', 100, 1_000, 'subscribe to fewer patterns'],
-    ['WATCH', 200, 16_000, 'watch fewer keys'],
+    ['WATCH', byTier(110, 200), 16_000, 'watch fewer keys'],
   ])('names given to %s: refused above a share', async (command, count, length, advice) => {
     const caller = await RedisCaller.dial(node)
     let answer = ''

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { parseAddress } from '@cassiopeia/protocol'
 import type { NodeOptions } from '@cassiopeia/server'
 import { freePorts } from '../integration/world'
+import { byTier } from '../tiers'
 
 export const KIB = 1024
 export const MIB = 1024 * KIB
@@ -36,6 +37,7 @@ export class MeasuredNode {
     const dataDirectory = mkdtempSync(join(tmpdir(), 'cassio-budgets-'))
     const all = {
       ...{ listen: `127.0.0.1:${await freePorts(1)}`, found: true, dataDirectory, sync: 'none' },
+      ...byTier({ partitionBits: 10 }, {}),
       ...SMALL_BUDGETS,
       ...options,
     }

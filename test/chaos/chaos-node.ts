@@ -1,8 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROOT } from '../integration/processes'
-import { LOCAL_HOST } from '../integration/world'
+import { LOCAL_HOST, ROOT } from '../integration/world'
 
 const CASSIO = join(ROOT, 'packages', 'cli', 'bin', 'cassio.js')
 /** Of a log, when its end is looked at. */

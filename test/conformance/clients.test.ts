@@ -9,6 +9,9 @@ import { byTier } from '../tiers'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
+/** Ends the clusters, which the tests share. */
+const lastCleanup = new Cleanup()
+afterAll(() => lastCleanup.run())
 
 const NAMES = Array.from({ length: 500 }, (_, i) => `user:${i}`)
 
@@ -100,10 +103,21 @@ const CLIENTS = [
 ] as const
 
 describe('conformance: clients of Redis', () => {
+  let cluster: Cluster
+  /** One node with a secret. */
+  let guarded: Cluster
+
+  beforeAll(async () => {
+    const text = `secret-${randomBytes(12).toString('hex')}`
+    const file = join(await lastCleanup.directory(), 'secret')
+    await writeFile(file, `${text}\n`, { mode: 0o600 })
+    cluster = await Cluster.start(lastCleanup)
+    guarded = await Cluster.start(lastCleanup, { nodes: 1, rf: 1 }, { text, file })
+  })
+
   test.each(byTier(CLIENTS.slice(-2), [...CLIENTS]))(
     '%s: keys in all partitions, pipelines, scans, expiry',
     async (_, connect) => {
-      const cluster = await Cluster.start(cleanup)
       const client = await connect(cluster.addresses[0]!)
       const other = await connect(cluster.addresses[1]!)
       expect(await client.call('MSET', ...NAMES.flatMap((name, i) => [name, `${i}`]))).toBe('OK')
@@ -147,12 +161,8 @@ describe('conformance: clients of Redis', () => {
   )
 
   test.each(CLIENTS)('%s: by password: served with the right one only', async (_, connect) => {
-    const text = `secret-${randomBytes(12).toString('hex')}`
-    const file = join(await cleanup.directory(), 'secret')
-    await writeFile(file, `${text}\n`, { mode: 0o600 })
-    const cluster = await Cluster.start(cleanup, { nodes: 1, rf: 1 }, { text, file })
-    const [address] = cluster.addresses
-    const client = await connect(address!, { password: text })
+    const [address] = guarded.addresses
+    const client = await connect(address!, { password: guarded.secret! })
     expect(await client.call('SET', 'a', 'b')).toBe('OK')
     for (const password of ['wrong', undefined]) {
       const errors: string[] = []
@@ -169,7 +179,7 @@ describe('conformance: clients of Redis', () => {
   test.each(byTier(CLIENTS.slice(-1), [...CLIENTS]))(
     '%s: a node that is killed and comes back: found again',
     async (_, connect) => {
-      const cluster = await Cluster.start(cleanup)
+      await cluster.untilWhole()
       const [node] = cluster.nodes
       const client = await connect(node!.address)
       const other = await connect(cluster.addresses[1]!)

@@ -5,9 +5,9 @@ import { cassio, Program } from '../integration/hosts'
 import { Cluster } from '../integration/processes'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 import { amount } from '../seed'
-import { IS_DEEP } from '../tiers'
+import { byTier, deepOnly, IS_DEEP } from '../tiers'
 
-/** Consul's client libraries, unchanged, against two agents and three nodes. */
+/** Consul's client libraries, unchanged. The search has two agents and three nodes for them. */
 
 const SOURCES = join(__dirname, 'consul')
 const PYTHON = process.env.CASSIO_TEST_PYTHON ?? 'python3'
@@ -56,8 +56,8 @@ function goProgram(): Promise<string> {
 }
 
 beforeAll(async () => {
-  cluster = await Cluster.start(cleanup, { nodes: 3, rf: 3 })
-  for (const host of ['h1', 'h2']) {
+  cluster = await Cluster.start(cleanup, byTier({ nodes: 1, rf: 1 }, { nodes: 3, rf: 3 }))
+  for (const host of ['h1', ...deepOnly('h2')]) {
     const port = String(await freePorts(1))
     const listen = `${LOCAL_HOST}:${port}`
     const own = ['--host', host, '--address', LOCAL_HOST, '--listen', listen, '--dns', 'off']

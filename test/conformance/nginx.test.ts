@@ -9,6 +9,14 @@ import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
+/** The tests share it. Each sets the keys that it reads. */
+let cluster: Cluster
+const lastCleanup = new Cleanup()
+beforeAll(async () => {
+  cluster = await Cluster.start(lastCleanup, { nodes: 1, rf: 1 })
+})
+afterAll(() => lastCleanup.run())
+
 const hasNginx = spawnSync('nginx', ['-v']).status === 0
 if (!hasNginx) process.stderr.write('left out, since nginx is not installed: ')
 
@@ -26,7 +34,6 @@ server {
 `
 
 async function setUp() {
-  const cluster = await Cluster.start(cleanup, { nodes: 1, rf: 1 })
   const directory = await cleanup.directory()
   const path = (name: string) => join(directory, name)
   const contact = ['--contact', cluster.addresses[0]!]

@@ -22,7 +22,7 @@ import { Server } from 'socket.io'
 import { createStorage } from 'unstorage'
 import redisDriver from 'unstorage/drivers/redis'
 
-const [url, only] = process.argv.slice(2)
+const [url, ...only] = process.argv.slice(2)
 const { hostname: host, port } = new URL(url)
 const address = { host, port: Number(port) }
 
@@ -247,7 +247,7 @@ const USES = {
 }
 
 for (const [name, use] of Object.entries(USES)) {
-  if (only !== undefined && name !== only) continue
+  if (only.length > 0 && !only.includes(name)) continue
   try {
     console.log(JSON.stringify([name, await use()]))
   } catch (error) {

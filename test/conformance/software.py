@@ -175,7 +175,7 @@ def limits():
 
 USES = [redis_py, redis_py_groups, django, flask_caching, flask_session, channels_redis, huey, rq, celery, dramatiq]
 for use in [*USES, saq, limits]:
-    if sys.argv[2:] and use.__name__ != sys.argv[2]:
+    if sys.argv[2:] and use.__name__ not in sys.argv[2:]:
         continue
     try:
         print(json.dumps([use.__name__, use()]), flush=True)

@@ -2,9 +2,15 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { Cluster } from '../integration/processes'
 import { Cleanup } from '../integration/world'
+import { byTier, IS_DEEP } from '../tiers'
 
 const cleanup = new Cleanup()
-afterEach(() => cleanup.run())
+let cluster: Cluster
+
+beforeAll(async () => {
+  cluster = await Cluster.start(cleanup)
+})
+afterAll(() => cleanup.run())
 
 /** A Python that has some of the libraries; .ci/run makes one. */
 const PYTHON = process.env.CASSIO_TEST_PYTHON
@@ -43,12 +49,17 @@ const IN_PYTHON = {
   limits: [true, true, false],
 }
 
+/** The gate has one library for each use: caches, limits, locks, messages, streams and queues. */
+const IN_GATE = [
+  ...['keyv', 'rate-limiter-flexible', 'redlock', 'socket.io, publishing', 'bullmq'],
+  ...['ioredis, consumer groups', 'bullmq, large results', 'redis_py', 'redis_py_groups', 'rq'],
+]
+
 type Uses = Readonly<Record<string, unknown>>
 
 /** Runs a program with the address of a node. @returns what it has made of each library. */
-async function usesOf(program: string, file: string): Promise<Uses> {
-  const cluster = await Cluster.start(cleanup)
-  const args = [join(__dirname, file), `redis://${cluster.addresses[0]}`]
+function usesOf(program: string, file: string): Uses {
+  const args = [join(__dirname, file), `redis://${cluster.addresses[0]}`, ...byTier(IN_GATE, [])]
   const { stdout, stderr } = spawnSync(program, args, { encoding: 'utf8', timeout: 250_000 })
   const lines = stdout.split('\n').filter((line) => line.startsWith('['))
   if (lines.length === 0) throw new Error(stderr)
@@ -57,20 +68,18 @@ async function usesOf(program: string, file: string): Promise<Uses> {
 
 function expectUses(found: Uses, expected: Uses): void {
   const isMissing = (name: string) => found[name] === 'not installed'
-  const results = Object.entries(expected).map(([name, result]) => [
-    name,
-    isMissing(name) ? found[name] : result,
-  ])
+  const chosen = Object.entries(expected).filter(([name]) => IS_DEEP || IN_GATE.includes(name))
+  const results = chosen.map(([name, result]) => [name, isMissing(name) ? found[name] : result])
   expect(found).toEqual(Object.fromEntries(results))
 }
 
 describe('conformance: software that is made for Redis', () => {
-  test('conformance: libraries for Node: work as they are', async () => {
-    expectUses(await usesOf(process.execPath, 'software.mjs'), IN_NODE)
+  test('conformance: libraries for Node: work as they are', () => {
+    expectUses(usesOf(process.execPath, 'software.mjs'), IN_NODE)
   })
 
   const testPython = PYTHON === undefined ? test.skip : test
-  testPython('conformance: libraries for Python: work as they are', async () => {
-    expectUses(await usesOf(PYTHON!, 'software.py'), IN_PYTHON)
+  testPython('conformance: libraries for Python: work as they are', () => {
+    expectUses(usesOf(PYTHON!, 'software.py'), IN_PYTHON)
   })
 })

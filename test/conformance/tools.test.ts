@@ -3,14 +3,18 @@ import { Cleanup } from '../integration/world'
 import { run, testWith } from './redis-tools'
 
 const cleanup = new Cleanup()
-afterEach(() => cleanup.run())
+let port = ''
+
+beforeAll(async () => {
+  const cluster = await Cluster.start(cleanup)
+  port = cluster.addresses[0]!.split(':')[1]!
+})
+afterAll(() => cleanup.run())
 
 describe('conformance: tools of Redis', () => {
   testWith('redis-cli')(
     'redis-cli: single commands, lines from a pipe, --scan, --pipe',
     async () => {
-      const cluster = await Cluster.start(cleanup)
-      const port = cluster.addresses[0]!.split(':')[1]!
       const cli = (args: readonly string[], input?: string) =>
         run('redis-cli', ['-p', port, ...args], input)
       expect(await cli(['SET', 'a', 'b'])).toBe('OK\n')
@@ -26,8 +30,6 @@ describe('conformance: tools of Redis', () => {
   )
 
   testWith('redis-benchmark')('redis-benchmark: runs, and has nothing to warn of', async () => {
-    const cluster = await Cluster.start(cleanup)
-    const port = cluster.addresses[0]!.split(':')[1]!
     for (const more of [[], ['-3'], ['-P', '16']]) {
       const args = ['-p', port, '-t', 'ping,set,get,mset', '-n', '200', '-c', '10', '-r', '1000']
       const output = await run('redis-benchmark', [...args, '--csv', ...more])

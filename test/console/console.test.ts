@@ -5,7 +5,7 @@ import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { CLIENT_DEADLINES } from '../integration/world'
-import { deepOnly } from '../tiers'
+import { byTier, deepOnly } from '../tiers'
 import { describeWithChromium, startChromium } from './chromium'
 
 const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }
@@ -34,13 +34,13 @@ describeWithChromium('console', () => {
   let context: BrowserContext
   let page: Page
   /** What must never happen, on any page. */
-  let offences: string[] = []
+  const offences: string[] = []
 
   beforeAll(async () => {
     buildConsole()
     ;[browser, cluster] = await Promise.all([
       startChromium(),
-      startCluster({ nodes: 3, node: { secret: SECRET } }),
+      startCluster({ nodes: 3, node: { secret: SECRET, partitionBits: byTier(10, 12) } }),
     ])
     client = new CassioClient({
       contactPoints: cluster.contactPoints,
@@ -49,6 +49,7 @@ describeWithChromium('console', () => {
     })
     await client.connect()
     origin = `http://${cluster.contactPoints[0]}`
+    await openPage()
   })
 
   afterAll(async () => {
@@ -57,8 +58,8 @@ describeWithChromium('console', () => {
     await cluster?.close()
   })
 
-  beforeEach(async () => {
-    offences = []
+  /** Opens the page that the tests share, since a new one takes a second. */
+  async function openPage(): Promise<void> {
     context = await browser.newContext({ colorScheme: 'light' })
     context.setDefaultTimeout(60_000)
     page = await context.newPage()
@@ -75,11 +76,16 @@ describeWithChromium('console', () => {
     page.on('console', (message) => {
       if (/Content.Security.Policy|Trusted/i.test(message.text())) offences.push(message.text())
     })
-  })
+  }
 
   afterEach(async () => {
-    await context.close()
-    expect(offences).toEqual([])
+    await page.goto('about:blank')
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+    await page.setViewportSize({ width: 1_280, height: 720 })
+    await page.emulateMedia({ colorScheme: 'light' })
+    await context.clearCookies()
+    for (const other of context.pages()) if (other !== page) await other.close()
+    expect(offences.splice(0)).toEqual([])
   })
 
   async function logIn(token = SECRET): Promise<void> {
@@ -113,7 +119,7 @@ describeWithChromium('console', () => {
       const groups = await page.locator('table.members .group').allInnerTexts()
       expect(groups).toEqual(['east (home)', 'west (here)'])
     } finally {
-      await page.close()
+      await page.goto('about:blank')
       origin = own
       await sites.close()
     }
@@ -433,6 +439,7 @@ describeWithChromium('console', () => {
       }))
       return route.fulfill({ json: { atMs: reads, members } })
     })
+    // The script stays for later tests, and changes nothing that they see.
     await page.addInitScript(noteLabels)
     await page.reload()
     const chart = page.getByRole('figure').filter({ hasText: 'Requests per second' })

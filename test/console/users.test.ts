@@ -13,6 +13,7 @@ import {
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import type { Browser, Page } from 'playwright-core'
 import { DEADLINE_MS } from '../integration/world'
+import { byTier } from '../tiers'
 import { describeWithChromium, startChromium } from './chromium'
 
 const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }
@@ -54,7 +55,10 @@ const addUser = (name: string, ...grants: object[]) =>
 
 beforeAll(async () => {
   const [tlsCert, tlsKey] = saveBoth('node', ofNode)
-  cluster = await startCluster({ nodes: 1, node: { secret: SECRET, tlsCert, tlsKey, tlsCa: ca } })
+  cluster = await startCluster({
+    nodes: 1,
+    node: { secret: SECRET, partitionBits: byTier(10, 12), tlsCert, tlsKey, tlsCa: ca },
+  })
   secureOrigin = `https://${cluster.contactPoints[0]}`
   origin = `http://${cluster.contactPoints[0]}`
   for (const key of ['orders/1', 'prices/1', 'staff/1']) await asRoot('PUT', `/v1/keys/${key}`, 1)

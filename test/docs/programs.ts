@@ -41,7 +41,10 @@ const PACKAGES = packagesByName()
 
 const moduleOf = (name: string) => (PACKAGES.has(name) ? `@cassiopeia/${PACKAGES.get(name)}` : name)
 
-/** @returns the compiler's errors, with the pages' line numbers; '' if there are none. */
+/**
+ * Compiles the snippets against the declarations of the build.
+ * @returns the compiler's errors, with the pages' line numbers; '' if there are none.
+ */
 export function checkTypes(snippets: readonly Snippet[]): Promise<string> {
   rmSync(FOLDER, { recursive: true, force: true })
   mkdirSync(FOLDER, { recursive: true })
@@ -52,7 +55,7 @@ export function checkTypes(snippets: readonly Snippet[]): Promise<string> {
   }
   const paths = [...PACKAGES].map(([name, folder]) => [
     name,
-    [`../../packages/${folder}/src/index.ts`],
+    [`../../packages/${folder}/dist/index.d.ts`],
   ])
   const settings = {
     extends: '../../tsconfig.base.json',

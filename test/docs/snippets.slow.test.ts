@@ -2,6 +2,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
 import { parseAllDocuments } from 'yaml'
 import { CLIENT_DEADLINES, Cleanup, freePorts } from '../integration/world'
+import { byTier } from '../tiers'
 import { inPlace, type Place } from './place'
 import { checkTypes, runProgram } from './programs'
 import { missingPrograms, Scripts } from './scripts'
@@ -61,7 +62,7 @@ describe('pages: on a cluster', () => {
   let scripts: Scripts
 
   beforeAll(async () => {
-    const cluster = await startCluster()
+    const cluster = await startCluster({ node: byTier({ partitionBits: 10, sync: 'none' }, {}) })
     cleanup.add(() => cluster.close())
     const { contactPoints } = cluster
     client = new CassioClient({ contactPoints, ...CLIENT_DEADLINES })

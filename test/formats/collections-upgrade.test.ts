@@ -14,6 +14,7 @@ const job = (i: number) => `job ${i} `.padEnd(1_000, '.')
 /** Each has more than 8 KiB. In the search, the list has almost 4 MiB. */
 const JOBS = byTier(100, 4_000)
 const ITEMS = 1_000
+const NODES = byTier(1, 3)
 
 async function fill(redis: Redis): Promise<void> {
   await redis.rpush('c/list', ...numbers(JOBS).map(job))
@@ -27,8 +28,13 @@ async function fill(redis: Redis): Promise<void> {
 }
 
 test('processes: collections of f8d857f6 become large under load, and its SDK sees no difference', async () => {
-  const plan = { release: 'f8d857f6', flags: ['--partition-bits', '10'] } as const
-  const mixed = await startMixedCluster(cleanup, 3, plan)
+  const plan = {
+    release: 'f8d857f6',
+    nodes: NODES,
+    rf: NODES,
+    flags: ['--partition-bits', '10'],
+  } as const
+  const mixed = await startMixedCluster(cleanup, NODES, plan)
   const { cluster } = mixed
   const redisAt = ({ address }: NodeProcess, options = {}) => {
     const redis = new Redis(`redis://${address}`, options).on('error', () => {})
@@ -60,7 +66,9 @@ test('processes: collections of f8d857f6 become large under load, and its SDK se
     const { length } = acknowledged
     await until('calls go on', () => acknowledged.length >= length + 20)
   }
-  for (const node of cluster.nodes) await exchangeProgram(cluster, node, CASSIO, callsGoOn)
+  await callsGoOn()
+  const meanwhile = NODES > 1 ? callsGoOn : undefined
+  for (const node of cluster.nodes) await exchangeProgram(cluster, node, CASSIO, meanwhile)
   const client = await cluster.client()
   for (const address of cluster.addresses) {
     const hasLevel = async () => (await client.status(address)).featureLevel === FEATURE_LEVEL_MAX

@@ -4,7 +4,7 @@ import { placeForCluster } from '../integration/local-clusters'
 import { CASSIO, type Cluster, cassio, type NodeProcess } from '../integration/processes'
 import { Workload } from '../integration/workload'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
-import { byTier, deepTest } from '../tiers'
+import { byTier, deepTest, IS_DEEP } from '../tiers'
 import { exchangeProgram, releasedCaller, releasedClient, startMixedCluster } from './mixed-cluster'
 import { RELEASE_LEVELS, RELEASES } from './released'
 
@@ -26,9 +26,12 @@ describe('processes: upgrade to the latest feature level', () => {
   test.each(byTier(['f8d857f6', 'cd335eaf'], RELEASES))(
     'from %s, node by node: it rises last, and no call fails',
     async (release) => {
-      const mixed = await startMixedCluster(cleanup, 3, { release, flags })
+      // For earlier releases, the gate begins when two nodes are upgraded already.
+      const count = IS_DEEP || release === RELEASES.at(-1) ? 3 : 1
+      const mixed = await startMixedCluster(cleanup, count, { release, flags })
       const { cluster, released } = mixed
-      const [first, second, third] = cluster.nodes as Three
+      const last = cluster.nodes[count - 1]!
+      const first = cluster.nodes.find((node) => node !== last)!
       const client = await cluster.client()
       const level = RELEASE_LEVELS[release]
       const isRaised = level < FEATURE_LEVEL_MAX
@@ -43,21 +46,22 @@ describe('processes: upgrade to the latest feature level', () => {
         )
       }
 
-      await exchangeProgram(cluster, first, CASSIO, callsGoOn)
-      await exchangeProgram(cluster, second, CASSIO, callsGoOn)
+      for (const node of cluster.nodes.slice(0, count - 1)) {
+        await exchangeProgram(cluster, node, CASSIO, callsGoOn)
+      }
       const { stdout } = await cassio(['status', '--contact', first.address], cleanup)
-      const heldBack = `, held back:\n  ${third.address} runs an earlier`
+      const heldBack = `, held back:\n  ${last.address} runs an earlier`
       expect(stdout).toContain(`feature level ${level}${isRaised ? heldBack : '\n'}`)
-      await exchangeProgram(cluster, third, CASSIO, callsGoOn)
+      await exchangeProgram(cluster, last, CASSIO, callsGoOn)
       await untilLevel(client, cluster, FEATURE_LEVEL_MAX)
 
       // A node can go back unless the level has risen.
-      await exchangeProgram(cluster, third, isRaised ? CASSIO : released.program, async () => {
+      await exchangeProgram(cluster, last, isRaised ? CASSIO : released.program, async () => {
         if (!isRaised) return
-        third.program = released.program
-        third.start()
-        const { code, stderr } = await third.exited
-        expect([code === 0, third.hasSaid('listening')]).toEqual([false, false])
+        last.program = released.program
+        last.start()
+        const { code, stderr } = await last.exited
+        expect([code === 0, last.hasSaid('listening')]).toEqual([false, false])
         expect(stderr).toMatch(/format 4.* a later version|version 4 is unknown|supports only 1/)
       })
       await callsGoOn()

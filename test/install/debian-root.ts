@@ -21,6 +21,9 @@ const LEFT_OUT = /^\/usr\/share\/(doc|info|locale|man)\//
 const LOOK_UP = ['--recurse', '--installed', '--no-recommends', '--no-suggests', '--no-conflicts']
 const LOOK_UP_LESS = ['--no-breaks', '--no-replaces', '--no-enhances']
 
+/** The packages of each root. Looking them up takes seconds. */
+let basePackages: readonly string[] | undefined
+
 /** Why this machine cannot make a `DebianRoot`; undefined if it can. */
 export function whyNoDebianRoot(): string | undefined {
   if (process.getuid?.() !== 0) return 'only root can enter another root directory'
@@ -51,12 +54,14 @@ export class DebianRoot {
       mkdirSync(root.path(`usr/${name}`), { recursive: true })
       symlinkSync(`usr/${name}`, root.path(name))
     }
-    const packages = installedPackages()
-    root.copyFiles(packages)
-    root.copyRecords(packages)
+    basePackages ??= installedPackages()
+    root.copyFiles(basePackages)
+    root.copyRecords(basePackages)
     for (const name of ['passwd', 'group']) {
       cpSync(`/usr/share/base-passwd/${name}.master`, root.path(`etc/${name}`))
     }
+    // Syncs are slow, and no test cuts the power.
+    writeFileSync(root.path('etc/dpkg/dpkg.cfg.d/no-syncs'), 'force-unsafe-io\n')
     return root
   }
 

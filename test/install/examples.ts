@@ -100,7 +100,7 @@ export function describeExamples(): void {
       await expectCleanStop(second)
     })
 
-    test('bullmq-worker: jobs outlive the node that took them', async () => {
+    deepTest('bullmq-worker: jobs outlive the node that took them', async () => {
       const project = await install('bullmq-worker')
       await using cluster = await startCluster()
       const at = (index: number) => ({ REDIS_URL: `redis://${cluster.contactPoints[index]}` })

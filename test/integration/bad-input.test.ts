@@ -14,7 +14,7 @@ import {
   Request,
   unpack,
 } from '@cassiopeia/protocol'
-import { deepTest } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 import { Cluster, type NodeProcess } from './processes'
 import { RawConnection } from './sockets'
 import { Workload } from './workload'
@@ -24,6 +24,7 @@ const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
 const MIB = 1024 * 1024
+const NODES = byTier(1, 3)
 const HANDSHAKE_TIMEOUT_MS = 700
 const FRAME_TIMEOUT_MS = 700
 const OUTPUT_MAX_BYTES = 32 * MIB
@@ -49,7 +50,7 @@ const onLinux = process.platform === 'linux'
 /** A cluster under an ordinary load, and its first node, whose patience is to be tried. */
 async function busyCluster(frameTimeoutMs = FRAME_TIMEOUT_MS) {
   const flags = [...FLAGS, '--frame-timeout-ms', String(frameTimeoutMs)]
-  const cluster = await Cluster.start(cleanup, { flags })
+  const cluster = await Cluster.start(cleanup, { nodes: NODES, rf: NODES, flags })
   const [target] = cluster.nodes
   const client = await cluster.client()
   const workload = new Workload('undisturbed')
@@ -179,7 +180,7 @@ describe('processes: strangers on the port', () => {
     }
   })
 
-  test('node: garbage and half frames: closed in time; silence may last; others undisturbed (RF=3)', async () => {
+  test('node: garbage and half frames: closed in time; silence may last; others undisturbed', async () => {
     const { target, expectUndisturbed } = await busyCluster()
     const random = seededRandom('strangers')
     const open = () => RawConnection.open(target.address, cleanup)
@@ -216,7 +217,7 @@ describe('processes: strangers on the port', () => {
     await expectUndisturbed(STRANGERS_BYTES_MAX)
   })
 
-  test('node: a client that requests much and reads nothing: dropped, others undisturbed (RF=3)', async () => {
+  test('node: a client that requests much and reads nothing: dropped, others undisturbed', async () => {
     const { target, client, expectUndisturbed } = await busyCluster()
     await client.set('large', Buffer.alloc(VALUE_BYTES, 'x'))
     const deaf = await WireClient.open(target.address)
@@ -230,7 +231,7 @@ describe('processes: strangers on the port', () => {
   })
 
   deepTest(
-    'node: a client that keeps sending and reads late: gets every answer, others undisturbed (RF=3)',
+    'node: a client that keeps sending and reads late: gets every answer, others undisturbed',
     async () => {
       const { target, client, residentGrowth, expectUndisturbed } = await busyCluster(30_000)
       await client.set('large', Buffer.alloc(VALUE_BYTES, 'x'))

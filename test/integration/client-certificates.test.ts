@@ -14,6 +14,7 @@ import {
   NODE,
   Openssl,
 } from '../../packages/env/test/node/openssl'
+import { deepOnly } from '../tiers'
 import { SECRET, startWithFiles } from './certificate-world'
 import { Cleanup, DEADLINE_MS, until } from './world'
 
@@ -85,14 +86,18 @@ describeWithOpenssl('client certificates', () => {
     return { ...world, callers }
   }
 
-  test.each([
+  test.each<[string, string, RegExp]>([
     ['it expires', 'leaf', /client certificate has expired.*: it was valid until 2/],
     [
       'its intermediate CA expires',
       'middle',
       /has expired.*its CA \W*CN=middle\W* was valid until/,
     ],
-    ['its root CA expires', 'top', /has expired.*its CA \W*CN=top\W* was valid until/],
+    ...deepOnly<[string, string, RegExp]>([
+      'its root CA expires',
+      'top',
+      /has expired.*its CA \W*CN=top\W* was valid until/,
+    ]),
     [
       'its CA is withdrawn',
       '',

@@ -1,12 +1,13 @@
 import { readdir } from 'node:fs/promises'
 import { isRunning, pidsIn, placeForCluster } from './local-clusters'
-import { cassio, startCassio } from './processes'
+import { cassio, PARTITION_BITS, startCassio } from './processes'
 import { Cleanup, freePorts, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-const run = (...args: string[]) => cassio(args, cleanup)
+const environment = { CASSIO_PARTITION_BITS: String(PARTITION_BITS) }
+const run = (...args: string[]) => cassio(args, cleanup, { environment })
 const json = (stdout: string) => JSON.parse(stdout.trim().split('\n').at(-1)!)
 
 describe('processes: members that come and go', () => {

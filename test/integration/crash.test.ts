@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type CassioClient, CassioError } from '@cassiopeia/client'
 import type { KeyedRandom } from '@cassiopeia/env'
-import { byTier } from '../tiers'
+import { byTier, deepOnly } from '../tiers'
 import { Cluster } from './processes'
 import { Cleanup, seededRandom, until } from './world'
 
@@ -85,7 +85,13 @@ async function verify(client: CassioClient, writer: Writer, level: 'QUORUM' | 'A
 
 describe('processes: kill -9 of all at once', () => {
   test.each([
-    { what: 'small values', rounds: byTier(1, 4), valueBytesMax: 200, acks: 1_500, flags: [] },
+    ...deepOnly({
+      what: 'small values',
+      rounds: 4,
+      valueBytesMax: 200,
+      acks: 1_500,
+      flags: [] as string[],
+    }),
     {
       what: 'values up to 800 KiB, many segments',
       rounds: byTier(1, 3),

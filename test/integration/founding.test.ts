@@ -1,4 +1,5 @@
 import type { CassioError } from '@cassiopeia/client'
+import { deepOnly } from '../tiers'
 import { Cluster, cassio } from './processes'
 import { confinedTo } from './sockets'
 import { Cleanup, FAILING_DEADLINE_MS, freePorts, LOCAL_HOST, until } from './world'
@@ -72,10 +73,7 @@ describe('processes: founding and identity', () => {
     const { clusterId, epoch } = client.clusterMap()
     await client.set('key', 'value', { consistency: 'ALL' })
     await client.disconnect()
-    for (const order of [
-      [2, 0, 1],
-      [1, 2, 0],
-    ]) {
+    for (const order of [[2, 0, 1], ...deepOnly([1, 2, 0])]) {
       await cluster.killAll()
       for (const index of order) {
         cluster.nodes[index]!.start()

@@ -1,20 +1,26 @@
 import { CassioError } from '@cassiopeia/client'
+import { byTier } from '../tiers'
 import { Cluster, memberIn } from './processes'
 import { confinedTo } from './sockets'
 import { Workload } from './workload'
 import { Cleanup, FAILING_DEADLINE_MS, until } from './world'
 
 const cleanup = new Cleanup()
-afterEach(() => cleanup.run())
+afterAll(() => cleanup.run())
 
 /** What a call that was under way when a node died may end with. */
 const IN_FLIGHT = ['CASSIO_TIMEOUT', 'CASSIO_CONNECTION', 'CASSIO_FAILED', 'CASSIO_UNAVAILABLE']
-const KEYS = Array.from({ length: 120 }, (_, i) => `kept-${i}`)
+const KEYS = Array.from({ length: byTier(30, 120) }, (_, i) => `kept-${i}`)
 
 // The server's liveness.slow.test.ts checks in simulated time how soon gossip notices.
 describe('processes: kill -9 of one of three', () => {
+  /** Each test leaves it whole. */
+  let cluster: Cluster
+  beforeAll(async () => {
+    cluster = await Cluster.start(cleanup)
+  })
+
   test('cluster: one node killed under load: QUORUM continues, ALL names it, it returns (RF=3)', async () => {
-    const cluster = await Cluster.start(cleanup)
     const witness = cluster.nodes[0]!
     const victim = cluster.nodes[2]!
     const client = await cluster.client()
@@ -26,7 +32,7 @@ describe('processes: kill -9 of one of three', () => {
 
     const workload = new Workload('load')
     workload.run(client, 8)
-    const enough = (sinceMs: number) => () => workload.succeededSince(sinceMs) >= 400
+    const enough = (sinceMs: number) => () => workload.succeededSince(sinceMs) >= byTier(100, 400)
     await until('calls before the kill', enough(0))
     const killedMs = performance.now()
     await victim.kill()
@@ -88,7 +94,6 @@ describe('processes: kill -9 of one of three', () => {
   })
 
   test('cluster: two of three killed: QUORUM is refused before any effect, ONE answers (RF=3)', async () => {
-    const cluster = await Cluster.start(cleanup)
     const client = await cluster.client()
     await client.set('key', 'value', { consistency: 'ALL' })
     const [left, ...dead] = cluster.nodes

@@ -1,5 +1,6 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { byTier, deepOnly } from '../tiers'
 import { isRunning, pidsIn, placeForCluster } from './local-clusters'
 import { Cluster, cassio, startCassio } from './processes'
 import { Cleanup, freePorts, isFree, LOCAL_HOST, until } from './world'
@@ -45,7 +46,7 @@ describe('processes: the cluster of the command', () => {
     })
     expect(await portsFree(base)).toEqual([true, true, true])
     // Nodes that know their cluster from disk: ready still means that it can be asked at once.
-    for (let turn = 0; turn < 3; turn += 1) {
+    for (let turn = 0; turn < byTier(1, 3); turn += 1) {
       const input = 'get kept\n'
       const more = await cassio(['cluster', 'start', '--data', data, '--shell'], cleanup, { input })
       expect(more).toMatchObject({ code: 0, stdout: '"yes"\n' })
@@ -104,9 +105,11 @@ describe('processes: the cluster of the command', () => {
     expect((await run('get', 'ryan', ...contact)).code).toBe(1)
 
     for (const wrong of [
-      ['get', 'ryan', '--consistency', 'SOME', ...contact],
+      ...deepOnly<string[]>(
+        ['get', 'ryan', '--consistency', 'SOME', ...contact],
+        ['get', 'ryan', '--contact', 'no address'],
+      ),
       ['set', 'ryan', ...contact],
-      ['get', 'ryan', '--contact', 'no address'],
       ['get', 'ryan', '--contact', `${LOCAL_HOST}:1`, '--timeout-ms', '300'],
     ]) {
       const plain = await run(...wrong)
@@ -139,7 +142,7 @@ describe('processes: the cluster of the command', () => {
     expect([idle.code, ...json(idle.stdout)]).toEqual([0, { directory: data, stopped: 0 }])
   })
 
-  test.each(['SIGINT', 'SIGTERM'] as const)(
+  test.each(['SIGINT', ...deepOnly('SIGTERM')] as const)(
     'cluster start in the foreground: %s: all stop cleanly',
     async (signal) => {
       const { data, base, flags } = await placeForCluster(cleanup)

@@ -1,6 +1,6 @@
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Cluster, type NodeProcess, startCassio } from './processes'
+import { Cluster, type NodeProcess, PARTITION_BITS, startCassio } from './processes'
 import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
 
 const cleanup = new Cleanup()
@@ -16,6 +16,7 @@ async function lockFiles(directory: string): Promise<string[]> {
 /** Starts a second process on a running node's directory, as if by mistake. */
 function startAgain({ directory }: NodeProcess, address: string) {
   const flags = ['--listen', address, '--members', address, '--rf', '1', '--data', directory]
+  flags.push('--partition-bits', String(PARTITION_BITS))
   return startCassio(['node', ...flags], cleanup).exited
 }
 

@@ -1,4 +1,5 @@
 import type { CassioError } from '@cassiopeia/client'
+import { byTier } from '../tiers'
 import { Cluster, memberIn } from './processes'
 import { confinedTo } from './sockets'
 import { Workload } from './workload'
@@ -6,6 +7,9 @@ import { Cleanup, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
+
+/** The calls that must succeed before, during and after the stop. */
+const CALLS = byTier(150, 600)
 
 // The client's tests of reads and writes check in simulated time how long the detour takes.
 describe('processes: SIGSTOP of one of three', () => {
@@ -18,20 +22,20 @@ describe('processes: SIGSTOP of one of three', () => {
       cluster.addresses.map((address) => cluster.client({ contactPoints: [address] })),
     )
     for (const client of clients) workload.run(client, 3)
-    await until('a warm start', () => workload.succeededSince(0) >= 600)
+    await until('a warm start', () => workload.succeededSince(0) >= CALLS)
     const stoppedMs = performance.now()
     frozen!.pause()
     await until('the stopped node is suspected', async () => {
       const status = await clients[0]!.status(witness!.address)
       return memberIn(status, frozen!.address).state === 'suspected'
     })
-    await until('calls while it is stopped', () => workload.succeededSince(stoppedMs) >= 600)
+    await until('calls while it is stopped', () => workload.succeededSince(stoppedMs) >= CALLS)
     // No call may depend on the node's return.
     await workload.untilPendingEnd()
     const resumedMs = performance.now()
     frozen!.resume()
     await cluster.untilWhole()
-    await until('calls after it', () => workload.succeededSince(resumedMs) >= 600)
+    await until('calls after it', () => workload.succeededSince(resumedMs) >= CALLS)
     const told = ['peer does not answer: it gets no requests', 'peer answers again']
     await until('its log tells of both', () => {
       const events = witness!.log.map(({ event }) => event)

@@ -1,4 +1,4 @@
-import { deepTest } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 import { Cluster, explainFully, memberIn } from './processes'
 import { confinedTo } from './sockets'
 import { Cleanup, FAILING_DEADLINE_MS, until } from './world'
@@ -10,11 +10,14 @@ const NODES = 5
 const RF = 3
 /** Five starting nodes on a small machine may be slow at first; nothing here is about time. */
 const PATIENT_MS = 5_000
-const KEYS = Array.from({ length: 1_200 }, (_, i) => `${i % 3 === 0 ? 'third' : 'other'}:${i}`)
+const KEYS = Array.from(
+  { length: byTier(300, 1_200) },
+  (_, i) => `${i % 3 === 0 ? 'third' : 'other'}:${i}`,
+)
 
 describe('processes: five nodes', () => {
   test('cluster: keys lie on their three replicas and are found through every node (N=5, RF=3)', async () => {
-    const cluster = await Cluster.start(cleanup, { nodes: NODES, rf: RF })
+    const cluster = await Cluster.start(cleanup, { nodes: NODES, rf: RF, partitionBits: 12 })
     const client = await cluster.client({ attemptTimeoutMs: PATIENT_MS })
     await client.setMany(
       KEYS.map((key) => [key, `value of ${key}`]),

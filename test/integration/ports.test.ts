@@ -1,5 +1,6 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { byTier } from '../tiers'
 import { cassio, startCassio } from './processes'
 import { occupyPort } from './sockets'
 import { Cleanup, freePorts, isFree, LOCAL_HOST, until } from './world'
@@ -43,7 +44,7 @@ describe('processes: ports that are taken', () => {
     expect(await node.exited).toMatchObject({ code: 0 })
   })
 
-  test.each([0, 1, 2])(
+  test.each(byTier([1], [0, 1, 2]))(
     'cluster start: port %d of three is taken: names it, suggests free ports, leaves nothing running',
     async (index) => {
       // The command suggests the three ports from base + 10, which no other test may take.

@@ -1,29 +1,34 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import {
   CassioClient,
   type ClientOptions,
   type Explanation,
   type NodeStatus,
 } from '@cassiopeia/client'
+import { byTier } from '../tiers'
 import {
   CLIENT_DEADLINES,
   type Cleanup,
   COMMAND_DEADLINES,
   freePorts,
   LOCAL_HOST,
+  ROOT,
   until,
 } from './world'
 
 /** Real `cassio` processes, from the build: `npm run build` comes first. */
 
-export const ROOT = resolve(__dirname, '..', '..')
+export { ROOT }
 export const CASSIO = join(ROOT, 'packages', 'cli', 'bin', 'cassio.js')
 
 /** A test may fail, or be killed with its worker: a node that has lost its parent stops by itself. */
 const NODE_STDIO = ['ignore', 'pipe', 'pipe', 'ipc'] as const
+
+/** Fewer partitions make starts, scans and repairs cheaper. The search has the default of 12. */
+export const PARTITION_BITS: number = byTier(10, 12)
 
 export interface Exit {
   readonly code: number | null
@@ -258,6 +263,8 @@ export interface ClusterPlan {
   readonly nodes?: number
   readonly rf?: number
   readonly flags?: readonly string[]
+  /** Default: `PARTITION_BITS`. */
+  readonly partitionBits?: number
   /** What the node on a port is known as; its own address by default. */
   readonly advertise?: (port: number) => Promise<string>
 }
@@ -273,7 +280,13 @@ export class Cluster {
   /** Makes the plan; nothing runs yet. Whatever runs later is killed by `cleanup`. */
   static async plan(
     cleanup: Cleanup,
-    { nodes: count = 3, rf = 3, flags = [], advertise }: ClusterPlan = {},
+    {
+      nodes: count = 3,
+      rf = 3,
+      flags = [],
+      partitionBits = PARTITION_BITS,
+      advertise,
+    }: ClusterPlan = {},
     secret?: Secret,
   ): Promise<Cluster> {
     const directory = await cleanup.directory()
@@ -281,7 +294,7 @@ export class Cluster {
     const ports = Array.from({ length: count }, (_, i) => base + i)
     const addresses: string[] = []
     for (const port of ports) addresses.push((await advertise?.(port)) ?? `${LOCAL_HOST}:${port}`)
-    const all = ['--rf', String(rf), ...flags]
+    const all = ['--rf', String(rf), '--partition-bits', String(partitionBits), ...flags]
     if (secret !== undefined) all.push('--secret-file', secret.file)
     const nodes = ports.map((port, i) => {
       const address = addresses[i]!

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { CassioClient, inspectToken } from '@cassiopeia/client'
 import { createAuthority, createClientCertificate, secretAuthorities } from '@cassiopeia/env'
 import { unpackReleased } from '../formats/released'
+import { byTier } from '../tiers'
 import { cassio, Program } from './hosts'
 import { CASSIO } from './processes'
 import { CLIENT_DEADLINES, Cleanup, freePorts, LOCAL_HOST, until } from './world'
@@ -171,36 +172,39 @@ test.concurrent('renewal: the file is renewed too late: the commands say why, an
   await until('the host is back', () => root.has('hosts/h1'))
 })
 
-test.concurrent('renewal: a node of 0.2.0: a token is replaced before it ends, and one after', async () => {
-  const { program } = await unpackReleased(await cleanup.directory(), 'f8d857f6')
-  const { contact, ca, root } = await startSecureNode(program)
-  const issued: string[] = []
-  const token = async () => {
-    const ttlMs = issued.length === 0 ? SHORT_LIFE_MS : DAY_MS
-    issued.push((await root.access.issueToken({ user: 'web', ttlMs })).token)
-    return issued.at(-1)!
-  }
-  const client = new CassioClient({
-    contactPoints: [contact],
-    token,
-    tls: { ca },
-    ...CLIENT_DEADLINES,
-  })
-  cleanup.add(() => client.disconnect())
-  await client.connect()
-  const watch = client.watch({ key: 'count' })
-  await watch.started
-  const lease = await client.lease('web', { retake: true })
-  let count = 0
-  const countUntil = async (tokens: number) => {
-    for (let isUsed = false; !isUsed; ) {
-      await lease.set('count', ++count)
-      expect((await watch.next()).value).toMatchObject({ type: 'set', value: count })
-      const { tokenId } = await client.access.whoami()
-      isUsed = issued.length >= tokens && tokenId === inspectToken(issued.at(-1)!).id
+byTier(test.skip, test.concurrent)(
+  'renewal: a node of 0.2.0: a token is replaced before it ends, and one after',
+  async () => {
+    const { program } = await unpackReleased(await cleanup.directory(), 'f8d857f6')
+    const { contact, ca, root } = await startSecureNode(program)
+    const issued: string[] = []
+    const token = async () => {
+      const ttlMs = issued.length === 0 ? SHORT_LIFE_MS : DAY_MS
+      issued.push((await root.access.issueToken({ user: 'web', ttlMs })).token)
+      return issued.at(-1)!
     }
-  }
-  await countUntil(2)
-  await root.access.revokeToken(issued[1]!)
-  await countUntil(3)
-})
+    const client = new CassioClient({
+      contactPoints: [contact],
+      token,
+      tls: { ca },
+      ...CLIENT_DEADLINES,
+    })
+    cleanup.add(() => client.disconnect())
+    await client.connect()
+    const watch = client.watch({ key: 'count' })
+    await watch.started
+    const lease = await client.lease('web', { retake: true })
+    let count = 0
+    const countUntil = async (tokens: number) => {
+      for (let isUsed = false; !isUsed; ) {
+        await lease.set('count', ++count)
+        expect((await watch.next()).value).toMatchObject({ type: 'set', value: count })
+        const { tokenId } = await client.access.whoami()
+        isUsed = issued.length >= tokens && tokenId === inspectToken(issued.at(-1)!).id
+      }
+    }
+    await countUntil(2)
+    await root.access.revokeToken(issued[1]!)
+    await countUntil(3)
+  },
+)

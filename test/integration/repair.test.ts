@@ -1,4 +1,4 @@
-import { Cluster, cassio, explainFully } from './processes'
+import { Cluster, cassio, explainFully, PARTITION_BITS } from './processes'
 import { Cleanup } from './world'
 
 const cleanup = new Cleanup()
@@ -7,7 +7,7 @@ afterEach(() => cleanup.run())
 /** Nothing heals by itself here: neither by hints nor by and by. */
 const FLAGS = ['--anti-entropy', 'false', '--hint-bytes-max', '0', '--repair-lag-ms', '10']
 const KEYS = Array.from({ length: 60 }, (_, i) => `key-${i}`)
-const PARTITIONS = 4096
+const PARTITIONS = 2 ** PARTITION_BITS
 
 async function repair(cluster: Cluster, ...args: string[]) {
   const contact = cluster.addresses.slice(0, 2).join()

@@ -1,3 +1,4 @@
+import { byTier } from '../tiers'
 import { Cluster, runScript } from './processes'
 import { CLIENT_DEADLINES, Cleanup, freePorts, LOCAL_HOST, PATIENCE_MS } from './world'
 
@@ -75,7 +76,7 @@ describe('processes: scripts that use the SDK', () => {
     expect(await runScript(script, 'module', cleanup)).toMatchObject({ code: 0, stdout: 'true\n' })
   })
 
-  test.each(LOADING)(
+  test.each(byTier(LOADING.slice(0, 1), [...LOADING]))(
     'client: no node at any address, as %s: an error that names them, and the process exits',
     async (type, loading) => {
       const base = await freePorts(2)

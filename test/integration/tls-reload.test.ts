@@ -33,6 +33,26 @@ describeWithOpenssl('tls reload', () => {
   })
   afterAll(() => openssl.close())
 
+  /** Issues the certificates that a running node is offered. */
+  function issueOffers() {
+    const byCa = (extensions: string[], days = 100, issuer = root) =>
+      renewal(NODE, openssl.issue('other', issuer, [...CA, ...extensions], { days }))
+    return {
+      good: renewal(),
+      forClients: renewal([...NODE, 'extendedKeyUsage=clientAuth']),
+      forServers: renewal([...NODE, 'extendedKeyUsage=serverAuth']),
+      otherName: renewal(['subjectAltName=DNS:other.test']),
+      withoutChain: chain(openssl.issue('node', middle, NODE)),
+      byExpiredCa: byCa([], -1),
+      byMailCa: byCa(['extendedKeyUsage=emailProtection']),
+      byConstrainedCa: byCa(['nameConstraints=permitted;DNS:other.test']),
+      byUnknownCa: byCa([], 100, openssl.issue('stranger', undefined, CA)),
+      byOtherCa: byCa([]),
+      addressOnly: renewal(['subjectAltName=IP:127.0.0.1']),
+    }
+  }
+  let offers: ReturnType<typeof issueOffers> | undefined
+
   test.each([
     ['peers check it', true, 'certificate'],
     ['only clients check it', true, 'secret'],
@@ -40,25 +60,20 @@ describeWithOpenssl('tls reload', () => {
   ])(
     'tls reload: %s: a certificate that would be refused is not taken',
     async (_, hasCa, tlsPeers) => {
-      const good = renewal()
+      offers ??= issueOffers()
+      const { good } = offers
       const world = await start({ ...good, ...(hasCa && { ca: root.cert }) }, { tlsPeers })
-      const byCa = (extensions: string[], days = 100, issuer = root) =>
-        renewal(NODE, openssl.issue('other', issuer, [...CA, ...extensions], { days }))
-      const unknown = byCa([], 100, openssl.issue('stranger', undefined, CA))
       const cases = [
-        [renewal([...NODE, 'extendedKeyUsage=clientAuth']), 'serverAuth'],
-        [
-          renewal([...NODE, 'extendedKeyUsage=serverAuth']),
-          tlsPeers === 'certificate' && 'clientAuth',
-        ],
-        [renewal(['subjectAltName=DNS:other.test']), 'is not made out to 127.0.0.1'],
-        [chain(openssl.issue('node', middle, NODE)), 'lacks the intermediate CA "CN=middle"'],
-        [byCa([], -1), 'the CA "CN=other" of'],
-        [byCa(['extendedKeyUsage=emailProtection']), 'serverAuth'],
-        [byCa(['nameConstraints=permitted;DNS:other.test']), hasCa && 'would refuse'],
-        [unknown, hasCa && 'is not signed by a trusted CA'],
-        [byCa([]), false],
-        [renewal(['subjectAltName=IP:127.0.0.1']), false],
+        [offers.forClients, 'serverAuth'],
+        [offers.forServers, tlsPeers === 'certificate' && 'clientAuth'],
+        [offers.otherName, 'is not made out to 127.0.0.1'],
+        [offers.withoutChain, 'lacks the intermediate CA "CN=middle"'],
+        [offers.byExpiredCa, 'the CA "CN=other" of'],
+        [offers.byMailCa, 'serverAuth'],
+        [offers.byConstrainedCa, hasCa && 'would refuse'],
+        [offers.byUnknownCa, hasCa && 'is not signed by a trusted CA'],
+        [offers.byOtherCa, false],
+        [offers.addressOnly, false],
       ] as const
       for (const [files, cause] of cases) {
         const refused = { isChanged: false, failure: expect.stringContaining(String(cause)) }

@@ -1,11 +1,13 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { KeyedRandom, temporaryDirectory } from '@cassiopeia/env'
 import { chooseSeed, replayCommand } from '../seed'
 
 /** What tests of real processes need of the machine: ports, directories, patience, chance. */
 
+export const ROOT = join(__dirname, '..', '..')
 export const LOCAL_HOST = '127.0.0.1'
 
 const LOOK_EVERY_MS = 15

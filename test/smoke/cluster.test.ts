@@ -12,7 +12,7 @@ let cluster: Cluster
 let client: CassioClient
 
 beforeAll(async () => {
-  cluster = await Cluster.start(cleanup, { flags: NODE_DEADLINE_FLAGS })
+  cluster = await Cluster.start(cleanup, { flags: NODE_DEADLINE_FLAGS, partitionBits: 12 })
   client = await cluster.client()
 })
 afterAll(() => cleanup.run())

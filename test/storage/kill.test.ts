@@ -9,7 +9,7 @@ import { drawRound, type KillPlan, LAST_ROUND } from './kill-plan'
 import { type GivenWrite, WriteHistory } from './write-history'
 
 /** Kills, each while something is under way. */
-const KILLS = amount(byTier(5, 60))
+const KILLS = amount(byTier(3, 60))
 const KEYS = 1_000
 /** Far above what a round takes on a slow machine. */
 const ROUND_MS_MAX = 10_000

@@ -22,7 +22,7 @@ const { openStore } = require('@cassiopeia/storage')
 const MIB = 1024 * 1024
 const TICKS_A_SECOND = 100
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
-const { directory, mode } = JSON.parse(process.argv[2])
+const { directory, mode, idleWrites } = JSON.parse(process.argv[2])
 process.on('disconnect', () => process.exit(3))
 process.channel.unref()
 
@@ -89,7 +89,7 @@ const MODES = {
   },
   /** Does nothing for a while, once the background has come to rest. */
   idle: async (store) => {
-    await load(store, 20_000)
+    await load(store, idleWrites)
     // The counters do not show a merge that is still running.
     await store.flush()
     await store.compact()

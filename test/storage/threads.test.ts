@@ -1,5 +1,5 @@
 import { Cleanup, PATIENCE_MS } from '../integration/world'
-import { deepTest } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 import { startScript } from './children'
 
 /** A worker for flushes and one for compaction. */
@@ -11,6 +11,8 @@ const MAIN_SHARE_MAX = 0.4
 /** Of one processor, by a store in which nothing happens. */
 const IDLE_SHARE_MAX = 0.1
 const IDLE_SECONDS = 2
+/** The writes before the store is left idle. */
+const IDLE_WRITES = byTier(2_000, 20_000)
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -27,7 +29,11 @@ interface Report {
 /** Runs a process to its own end: one that does not come to it is killed, and fails the test. */
 async function run(mode: string): Promise<Report> {
   const directory = `${await cleanup.directory()}/store`
-  const child = startScript('threads-child.js', { directory, mode }, cleanup)
+  const child = startScript(
+    'threads-child.js',
+    { directory, mode, idleWrites: IDLE_WRITES },
+    cleanup,
+  )
   const timer = setTimeout(() => void child.kill(), 2 * PATIENCE_MS)
   const { code, signal, stdout, stderr } = await child.exited
   clearTimeout(timer)

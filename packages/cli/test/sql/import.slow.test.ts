@@ -8,7 +8,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import { CLIENT_DEADLINES } from '../../../../test/integration/world'
-import { deepOnly } from '../../../../test/tiers'
+import { byTier, deepOnly } from '../../../../test/tiers'
 import { plainStyle } from '../../src/output/style'
 import { parseArguments } from '../../src/shell/arguments'
 import { splitWords } from '../../src/shell/parse'
@@ -49,7 +49,7 @@ let notes: string[]
 let standardInput: Buffer
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 1 })
+  cluster = await startCluster({ nodes: 1, node: byTier({ partitionBits: 10, sync: 'none' }, {}) })
   client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
   await client.connect()
   folder = mkdtempSync(join(tmpdir(), 'cassio-import-'))
@@ -183,8 +183,7 @@ describe('cassio sql --import: SQLite', () => {
   })
 
   test.each([
-    'UPDATE OR IGNORE items SET price = 0',
-    'DELETE FROM main.items',
+    ...deepOnly('UPDATE OR IGNORE items SET price = 0', 'DELETE FROM main.items'),
     'CREATE TABLE u AS SELECT name FROM (SELECT 1), items',
   ])('%s: is refused, as it would miss the rows of the cluster', async (text) => {
     await client.sql.applySchema(ITEMS)
@@ -208,9 +207,12 @@ describe('cassio sql --import: SQLite', () => {
     expect(await rowsOf('SELECT a FROM t')).toEqual([['a\r\nb\nc']])
   })
 
-  test.each([
+  test.each<[string, string]>([
     ['a.sql', "CREATE TABLE items (id, name); INSERT INTO items VALUES (1, 'a'), ('01', 'b')"],
-    ['a.sql', "INSERT INTO items (id, name) VALUES (1, 'a'), (2, 'a')"],
+    ...deepOnly<[string, string]>([
+      'a.sql',
+      "INSERT INTO items (id, name) VALUES (1, 'a'), (2, 'a')",
+    ]),
     ['items.csv', 'id,name\n1,a\n2,a\n'],
   ])('%s, %j: rows that would replace each other are refused', async (name, text) => {
     await client.sql.applySchema(`${ITEMS}; CREATE UNIQUE INDEX names ON items (name)`)
@@ -247,7 +249,7 @@ describe('cassio sql --import: CSV', () => {
   const TABLE = 'id,name,price\n1,"lamp, red",9.5\n2,Stühle,\n'
 
   test.each<[string, string | Buffer, string]>([
-    ['as RFC 4180 has it', TABLE, ''],
+    ...deepOnly<[string, string, string]>(['as RFC 4180 has it', TABLE, '']),
     [
       'from Excel, with a title',
       '\ufeffPrices;;\r\nPrice;ID;Name\r\n9.5;1;lamp, red\r\n;2;Stühle\r\n',
@@ -343,15 +345,16 @@ describe('cassio sql --import: CSV', () => {
 })
 
 describe('cassio sql --batches', () => {
-  beforeEach(async () => {
+  async function fillTable(): Promise<void> {
     await client.sql.applySchema(
       'CREATE TABLE t (a INT, b TEXT, n INT, pad TEXT, PRIMARY KEY (a, b))',
     )
     const rows = numbered(2_400, (i) => `${i % 3},k${i},${i}`)
     await run(`sql --import ${file('t.csv', `a,b,n\n${rows}`)}`)
-  })
+  }
 
   test('more rows than one write takes: each is changed once', async () => {
+    await fillTable()
     const update = '"UPDATE t AS x SET n = n + ? WHERE x.n >= ? OR n = 0" 10000 200'
     await expect(run(`sql ${update}`)).rejects.toMatchObject({
       advice: expect.stringContaining('--batches'),
@@ -385,6 +388,7 @@ describe('cassio sql --batches', () => {
   })
 
   test('a row stops matching meanwhile: it stays; an answer is lost: nothing is repeated', async () => {
+    await fillTable()
     const write = client.sql.write.bind(client.sql)
     let changes = 0
     jest.spyOn(client.sql, 'write').mockImplementation(async (...given) => {

@@ -14,6 +14,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
+import { byTier } from '../../../../test/tiers'
 import { NodeDisk } from '../../src'
 import { acquireLockFile } from '../../src/node/lock-file'
 import { isAbandoned, signPath } from '../../src/node/sign-of-life'
@@ -164,17 +165,17 @@ describe('node disk lock', () => {
     const owner = locker()
     await owner.lock()
     await owner.end('SIGKILL')
-    const rivals = Array.from({ length: 6 }, () => locker())
+    const rivals = Array.from({ length: byTier(3, 6) }, () => locker())
     await Promise.all(rivals.map((rival) => rival.line(/ready/)))
     const answers = await Promise.all(rivals.map((rival) => rival.lock()))
     expect(answers.filter((answer) => answer === 'locked')).toHaveLength(1)
-    expect(answers.filter((answer) => answer.startsWith('ELOCKED'))).toHaveLength(5)
+    expect(answers.filter((answer) => answer.startsWith('ELOCKED'))).toHaveLength(rivals.length - 1)
   })
 
   // The winner looked at the sign of a rival that gave up at that moment, and failed.
   it('node disk lock: a liveness marker disappears during the check: no error', async () => {
     const directory = dirname(path)
-    for (let i = 0; i < 100; i += 1) {
+    for (let i = 0; i < byTier(25, 100); i += 1) {
       writeFileSync(signPath(directory, 'rival'), 'flock\n')
       await Promise.all([
         isAbandoned(directory, 'rival'),
@@ -184,7 +185,9 @@ describe('node disk lock', () => {
   })
 
   it('node disk lock: within one process, many at once: one wins', async () => {
-    const results = await Promise.allSettled(Array.from({ length: 20 }, () => disk.lock(path)))
+    const results = await Promise.allSettled(
+      Array.from({ length: byTier(6, 20) }, () => disk.lock(path)),
+    )
     expect(results.filter((result) => result.status === 'fulfilled')).toHaveLength(1)
     expect(await disk.list(join(path, '..'))).toEqual(['LOCK', expect.stringMatching(/^owner-/)])
   })
@@ -273,7 +276,7 @@ describe('node disk lock', () => {
     process.env.PATH = ''
     const times = { beatMs: 2, silenceMs: 10_000 }
     try {
-      for (let round = 0; round < 8; round += 1) {
+      for (let round = 0; round < byTier(2, 8); round += 1) {
         let isOver = false
         const cleaning = (async () => {
           while (!isOver) await promises.rm(path, { force: true })
@@ -434,7 +437,9 @@ describe('node disk lock', () => {
     const refusal = Object.assign(new Error('EPERM'), { code: 'EPERM' })
     const link = jest.spyOn(promises, 'link').mockRejectedValue(refusal)
     try {
-      const results = await Promise.allSettled(Array.from({ length: 8 }, () => disk.lock(path)))
+      const results = await Promise.allSettled(
+        Array.from({ length: byTier(4, 8) }, () => disk.lock(path)),
+      )
       const locks = results.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
       expect(locks).toHaveLength(1)
       await expect(disk.lock(path)).rejects.toMatchObject({ code: 'ELOCKED' })

@@ -1,3 +1,4 @@
+import { deepOnly } from '../../../../test/tiers'
 import { TcpNetwork, type TlsMaterial } from '../../src'
 import { CA, CLIENT, chain, describeWithOpenssl, type Issued, NODE, Openssl } from './openssl'
 
@@ -84,13 +85,15 @@ describeWithOpenssl('trust store', () => {
     }
   })
 
-  test.each([
-    ['', [true, true]],
+  test.each<[string, boolean[]]>([
+    ...deepOnly<[string, boolean[]]>(
+      ['', [true, true]],
+      ['-addtrust anyExtendedKeyUsage', [true, true]],
+      ['-addtrust serverAuth', [true, false]],
+      ['-addtrust emailProtection', [false, false]],
+    ),
     ['-setalias ours', [true, true]],
-    ['-addtrust anyExtendedKeyUsage', [true, true]],
-    ['-addtrust serverAuth', [true, false]],
     ['-addtrust clientAuth -addtrust emailProtection', [false, true]],
-    ['-addtrust emailProtection', [false, false]],
     ['-addreject clientAuth', [true, false]],
     ['-addtrust serverAuth -addreject anyExtendedKeyUsage', [false, false]],
   ])('trust store: a TRUSTED CERTIFICATE with "%s": trusted as %j', async (flags, expected) => {

@@ -5,6 +5,7 @@ import { CassioClient, StoredValue } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import { startCluster, storedList } from '@cassiopeia/server'
 import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
+import { byTier } from '../../../../../test/tiers'
 import { runLine } from './run-line'
 
 const FIXTURE = join(__dirname, '../../../../../test/formats/export-2.jsonl')
@@ -59,7 +60,10 @@ describe('transfer: collections above 4 MiB', () => {
   }
 
   beforeAll(async () => {
-    cluster = await startCluster({ nodes: 1, node: { sync: 'none' } })
+    cluster = await startCluster({
+      nodes: 1,
+      node: { sync: 'none', partitionBits: byTier(10, 12) },
+    })
     client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     folder = mkdtempSync(join(tmpdir(), 'cassio-collections-'))
     await client.connect()
