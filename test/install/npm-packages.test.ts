@@ -261,7 +261,7 @@ describe('npm packages', () => {
     const cache = join(clone, 'empty-cache')
     const output = await run(clone, 'npx', ['--offline', '--cache', cache, 'cassio'])
     expect(output).toBe('built\n')
-    expect(await readFile(join(clone, 'builds'), 'utf8')).toBe('built\n')
+    expect(await readFile(join(clone, 'builds'), 'utf8')).toBe('built --no-check\n')
   })
 
   deepTest('npx with the URL of a repository: builds and runs the command', async () => {
