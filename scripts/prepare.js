@@ -29,6 +29,14 @@ function isCloneOfNpm() {
   return ROOT.startsWith(join(realpathSync(cache), '_cacache') + sep)
 }
 
+/** Whether this is `npm ci` in a clone, and not in a project that depends on this repository. */
+function isOwnInstallation() {
+  const { npm_command: command, npm_config_local_prefix: project } = env
+  return (
+    command === 'ci' && project !== undefined && realpathSync(project) === ROOT && !isCloneOfNpm()
+  )
+}
+
 /** With --global, npm does not install what the build needs. */
 function installTools() {
   if (existsSync(join(ROOT, 'node_modules', 'typescript'))) return
@@ -64,6 +72,8 @@ function removeLinkToClone() {
 function build() {
   // `npx cassio` runs what is there, or is told by the command to build it.
   if (env.npm_command === 'exec') return
+  // Only other projects use the folders of `pack.js`, and npm runs this script again for them.
+  if (isOwnInstallation()) return run('npm run build -- --no-check')
   const sources = [...SOURCES, 'docs']
   const stamp = new Stamp({ root: ROOT, name: 'prepare', sources, settings: [], outputs: OUTPUTS })
   if (stamp.isCurrent()) return

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
@@ -75,8 +75,8 @@ async function smallRepository(): Promise<string> {
     name: 'cassiopeia',
     version: '1.0.0',
     bin: { cassio: 'cassio' },
-    files: ['cassio'],
-    scripts: { prepare: 'node scripts/prepare.js', build: 'echo built >> builds' },
+    files: ['cassio', 'packed'],
+    scripts: { prepare: 'node scripts/prepare.js', build: 'node scripts/build.js' },
   }
   const packages = { '': { name: manifest.name, version: manifest.version } }
   const lock = { ...packages[''], lockfileVersion: 3, requires: true, packages }
@@ -86,7 +86,9 @@ async function smallRepository(): Promise<string> {
     'package-lock.json': JSON.stringify(lock),
     'scripts/prepare.js': await readFile(join(ROOT, 'scripts', 'prepare.js')),
     'scripts/stamp.js': await readFile(join(ROOT, 'scripts', 'stamp.js')),
-    'scripts/pack.js': `require('node:fs').writeFileSync('cassio', ${JSON.stringify(command)})`,
+    'scripts/build.js': `fs = require('node:fs'); fs.appendFileSync('builds', 'built\\n')
+      fs.writeFileSync('cassio', ${JSON.stringify(command)})`,
+    'scripts/pack.js': "require('node:fs').writeFileSync('packed', '')",
   }
   await mkdir(join(directory, 'scripts'))
   for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text)
@@ -261,7 +263,17 @@ describe('npm packages', () => {
     const cache = join(clone, 'empty-cache')
     const output = await run(clone, 'npx', ['--offline', '--cache', cache, 'cassio'])
     expect(output).toBe('built\n')
-    expect(await readFile(join(clone, 'builds'), 'utf8')).toBe('built --no-check\n')
+    expect(await readFile(join(clone, 'builds'), 'utf8')).toBe('built\n')
+    expect(await readdir(clone)).not.toContain('packed')
+  })
+
+  test('npm ci in a project that depends on a clone: makes the modules that it exports', async () => {
+    const clone = await smallRepository()
+    const directory = await emptyProject()
+    await install(directory, [clone], '--ignore-scripts')
+    await rm(join(clone, 'packed'), { force: true })
+    await run(directory, 'npm', ['ci', '--offline', '--no-audit'])
+    expect(await readdir(clone)).toContain('packed')
   })
 
   deepTest('npx with the URL of a repository: builds and runs the command', async () => {
