@@ -33,7 +33,7 @@ testSeeds("consul's locks: an agent is cut off: its holder learns first", 1, asy
 testSeeds("consul's locks: one node fails: no holder loses its lock", 1, async (seed) => {
   const faults = ['kill a node', 'cut the power of a node', 'pause a node'] as const
   const plan = { faults, rounds: 1, faultMsMax: 20_000, ttlMs: 15_000, mishaps: 0 }
-  const { violations, tenures } = await runLocks(seed, { ...plan, ...byTier(LOCKERS, {}) })
+  const { violations, tenures } = await runLocks(seed, { ...plan, ...byTier<object>(LOCKERS, {}) })
   expect([violations, tenures.filter(({ wasLost }) => wasLost)]).toEqual([[], []])
 })
 

@@ -1,8 +1,8 @@
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { chooseSeed, testSeeds } from '../../seed'
+import { byTier, deepOnly } from '../../tiers'
 import { type Door, HTTP, PoolDoor, REDIS, sdkDoor, VALUE } from './doors'
 import { Load, timeOf } from './open-loop'
-import { byTier, deepOnly } from '../../tiers'
 
 /** With processors this much slower, three nodes take 1,000 to 2,000 requests a second. */
 const SLOW = 100

@@ -50,7 +50,7 @@ export class WireClient {
   })
   private readonly connection: Connection
   /** Tests poll `text` after every event, so it is decoded again only after a new chunk. */
-  private decoded: { lastChunk?: Buffer; text: string } = { text: '' }
+  private decoded: { lastChunk?: Buffer | undefined; text: string } = { text: '' }
 
   constructor(
     private readonly simulation: Simulation,
