@@ -1,9 +1,9 @@
 /**
  * A reporter for Jest that ends a run with each tier's processor time, its slowest files, and all
  * files above the tier's bound. It fails nothing, because processor time varies with the machine.
- * With CASSIO_TEST_COSTS=FILE it also writes the times of all files and tests there, as JSON.
+ * With CASSIO_TEST_COSTS=FILE it also appends a line of JSON with the times of all files and tests.
  */
-const { writeFileSync } = require('node:fs')
+const { appendFileSync } = require('node:fs')
 const { relative, sep } = require('node:path')
 
 const FILES_SHOWN = 10
@@ -62,7 +62,7 @@ module.exports = class CostsReporter {
         elapsedMsOfTests: result.testResults.map(({ fullName, duration }) => [fullName, duration]),
       }))
     const { CASSIO_TEST_DEEP, CASSIO_TEST_AMOUNT, CASSIO_TEST_COSTS } = process.env
-    if (CASSIO_TEST_COSTS) writeFileSync(CASSIO_TEST_COSTS, JSON.stringify(files))
+    if (CASSIO_TEST_COSTS) appendFileSync(CASSIO_TEST_COSTS, `${JSON.stringify(files)}\n`)
     const hasBounds = !CASSIO_TEST_DEEP && !CASSIO_TEST_AMOUNT
     for (const tier of Object.keys(BOUNDS_MS)) {
       const ofTier = files.filter((file) => file.tier === tier)
