@@ -4,7 +4,7 @@ import { placeForCluster } from '../integration/local-clusters'
 import { CASSIO, type Cluster, cassio, type NodeProcess } from '../integration/processes'
 import { Workload } from '../integration/workload'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
-import { byTier, deepTest, IS_DEEP } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 import { exchangeProgram, releasedCaller, releasedClient, startMixedCluster } from './mixed-cluster'
 import { RELEASE_LEVELS, RELEASES } from './released'
 
@@ -23,11 +23,10 @@ async function untilLevel(client: CassioClient, { addresses }: Cluster, level: n
 }
 
 describe('processes: upgrade to the latest feature level', () => {
-  test.each(byTier(['f8d857f6', 'cd335eaf'], RELEASES))(
+  test.each(byTier(RELEASES.slice(-1), RELEASES))(
     'from %s, node by node: it rises last, and no call fails',
     async (release) => {
-      // For earlier releases, the gate begins when two nodes are upgraded already.
-      const count = IS_DEEP || release === RELEASES.at(-1) ? 3 : 1
+      const count = 3
       const mixed = await startMixedCluster(cleanup, count, { release, flags })
       const { cluster, released } = mixed
       const last = cluster.nodes[count - 1]!

@@ -5,6 +5,7 @@ import { readSqliteBinary } from '@cassiopeia/env'
 import type { SqlEngine, Sqlite } from '@cassiopeia/sql'
 import { CASSIO } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
+import { deepTest } from '../tiers'
 import { exchangeProgram, releasedClient, startMixedCluster } from './mixed-cluster'
 import type { Released } from './released'
 
@@ -39,50 +40,58 @@ function failureOf(view: SqlView): string | undefined {
   }
 }
 
-test('processes: SQL from f8d857f6: new schemas wait for all nodes, and stop its own views', async () => {
-  const plan = { release: 'f8d857f6', nodes: 2, rf: 2, flags: ['--partition-bits', '10'] } as const
-  const mixed = await startMixedCluster(cleanup, 2, plan)
-  const { cluster, released } = mixed
-  const [first, second] = cluster.nodes
-  const sqlite = await addSql(released)
-  const old = (await releasedClient(mixed, cleanup)) as CassioClient
-  await old.sql.applySchema(OLD)
-  await old.sql.write("INSERT INTO t VALUES ('a/1', 1.5, 7)")
-  await old.set('sql/t/lacking', { id: 'lacking' })
-  const view = await old.sql.view(sqlite)
+deepTest(
+  'processes: SQL from f8d857f6: new schemas wait for all nodes, and stop its own views',
+  async () => {
+    const plan = {
+      release: 'f8d857f6',
+      nodes: 2,
+      rf: 2,
+      flags: ['--partition-bits', '10'],
+    } as const
+    const mixed = await startMixedCluster(cleanup, 2, plan)
+    const { cluster, released } = mixed
+    const [first, second] = cluster.nodes
+    const sqlite = await addSql(released)
+    const old = (await releasedClient(mixed, cleanup)) as CassioClient
+    await old.sql.applySchema(OLD)
+    await old.sql.write("INSERT INTO t VALUES ('a/1', 1.5, 7)")
+    await old.set('sql/t/lacking', { id: 'lacking' })
+    const view = await old.sql.view(sqlite)
 
-  await exchangeProgram(cluster, first!, CASSIO)
-  const put = (sql: string) =>
-    fetch(`http://${first!.address}/v1/schema`, { method: 'PUT', body: sql })
-  expect(await (await put(ORDINARY)).text()).toMatch(/feature level 1 .* runs an earlier/)
-  expect((await put(WIDER)).status).toBe(200)
-  const body = "INSERT INTO t (id, v) VALUES ('real', 2.0)"
-  await fetch(`http://${first!.address}/v1/transactions`, { method: 'POST', body })
-  const all = 'SELECT * FROM t ORDER BY id'
-  const rows = [
-    { id: 'a/1', v: 1.5, w: 'w', n: 7 },
-    { id: 'lacking', v: null, w: 'w', n: 1 },
-    { id: 'real', v: 2, w: 'w', n: 1 },
-  ]
-  await until('the released view has the row', () => view.query(all).length === 3)
-  expect(view.query(all)).toEqual(rows)
+    await exchangeProgram(cluster, first!, CASSIO)
+    const put = (sql: string) =>
+      fetch(`http://${first!.address}/v1/schema`, { method: 'PUT', body: sql })
+    expect(await (await put(ORDINARY)).text()).toMatch(/feature level 1 .* runs an earlier/)
+    expect((await put(WIDER)).status).toBe(200)
+    const body = "INSERT INTO t (id, v) VALUES ('real', 2.0)"
+    await fetch(`http://${first!.address}/v1/transactions`, { method: 'POST', body })
+    const all = 'SELECT * FROM t ORDER BY id'
+    const rows = [
+      { id: 'a/1', v: 1.5, w: 'w', n: 7 },
+      { id: 'lacking', v: null, w: 'w', n: 1 },
+      { id: 'real', v: 2, w: 'w', n: 1 },
+    ]
+    await until('the released view has the row', () => view.query(all).length === 3)
+    expect(view.query(all)).toEqual(rows)
 
-  await exchangeProgram(cluster, second!, CASSIO)
-  const events = old.sql.subscribe('SELECT * FROM t')
-  await events.next()
-  await until('the level has risen', async () => (await put(ORDINARY)).status === 200)
-  await until('the released view has failed', () =>
-    /needs Cassiopeia 0.3.0/.test(`${failureOf(view)}`),
-  )
-  await expect(view.write("INSERT INTO t (id) VALUES ('b')")).rejects.toThrow(
-    'upgrade this program',
-  )
-  await expect(old.sql.view(sqlite)).rejects.toThrow('upgrade this program')
+    await exchangeProgram(cluster, second!, CASSIO)
+    const events = old.sql.subscribe('SELECT * FROM t')
+    await events.next()
+    await until('the level has risen', async () => (await put(ORDINARY)).status === 200)
+    await until('the released view has failed', () =>
+      /needs Cassiopeia 0.3.0/.test(`${failureOf(view)}`),
+    )
+    await expect(view.write("INSERT INTO t (id) VALUES ('b')")).rejects.toThrow(
+      'upgrade this program',
+    )
+    await expect(old.sql.view(sqlite)).rejects.toThrow('upgrade this program')
 
-  // Through a node, the released SDK has all that is new.
-  const { seen } = await old.sql.applySchema(ORDINARY.replace('v ANY', 'v ANY, x INT'))
-  expect(await old.sql.query(all, [], { after: seen })).toMatchObject(rows)
-  expect((await events.next()).value).toMatchObject({ columns: ['id', 'v', 'x', 'w', 'n'] })
-  await old.sql.write("INSERT INTO u VALUES ('5')")
-  expect(await old.sql.query('SELECT id FROM u')).toEqual([{ id: 5 }])
-})
+    // Through a node, the released SDK has all that is new.
+    const { seen } = await old.sql.applySchema(ORDINARY.replace('v ANY', 'v ANY, x INT'))
+    expect(await old.sql.query(all, [], { after: seen })).toMatchObject(rows)
+    expect((await events.next()).value).toMatchObject({ columns: ['id', 'v', 'x', 'w', 'n'] })
+    await old.sql.write("INSERT INTO u VALUES ('5')")
+    expect(await old.sql.query('SELECT id FROM u')).toEqual([{ id: 5 }])
+  },
+)

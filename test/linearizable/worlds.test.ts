@@ -5,7 +5,7 @@ import { historiesOf } from './worlds'
 
 test.each([
   ['', false, amount(byTier(2, 5))],
-  [', and replicas that are replaced', true, amount(20)],
+  [', and replicas that are replaced', true, amount(byTier(5, 20))],
 ])(
   'linearizable: operations on single keys by several nodes, through crashes and lost messages%s',
   async (_, isMoving, worlds) => {

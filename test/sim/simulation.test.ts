@@ -1,8 +1,9 @@
-import { byTier } from '../tiers'
+import { deepTest } from '../tiers'
 import { runShare, SEEDS_FOR_RARE_PATHS } from './share'
 
-test(
+// The gate's seed is in `simulation-even.test.ts`.
+deepTest(
   'simulation: seeds keep every promise (odd)',
-  () => runShare(1, 2, byTier(1, SEEDS_FOR_RARE_PATHS)),
+  () => runShare(1, 2, SEEDS_FOR_RARE_PATHS),
   900_000,
 )

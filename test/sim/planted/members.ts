@@ -174,6 +174,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     name: 'partitions that move are taken for equal',
     suites: ['test/linearizable/worlds'],
     tests: 'replaced',
+    seedsFactor: 4,
     plant: () => replace(MovedDifferences, 'among', () => async () => new Map()),
   },
   {

@@ -2,7 +2,7 @@ import type { SimProcess } from '@cassiopeia/env'
 import { parseNodeOptions } from '../../../packages/server/src/base/common/options'
 import { eraseIfLeft } from '../../../packages/server/src/node/rejoin'
 import { seeds } from '../../seed'
-import { deepOnly } from '../../tiers'
+import { deepOnly, deepTest } from '../../tiers'
 import { Pods } from './pods'
 
 const [SEED] = seeds(1) as [number]
@@ -47,24 +47,30 @@ describe(`rejoin (seed ${SEED})`, () => {
     expect([identity(), await pods.lostKeys()]).toEqual([false, []])
   }, 60_000)
 
-  test('a pod was removed with an accepted loss: it keeps its data, and says why', async () => {
-    const pods = await Pods.install(SEED, 5)
-    const remove = [3, 4].map((index) => pods.idOf(index))
-    for (const index of [3, 4]) pods.kill(index)
-    await pods.change({ remove, acceptLoss: true })
-    await pods.untilMoved()
-    pods.restartsLeavers = false
-    pods.start(3)
-    await pods.simulation.advance(3_000)
-    const before = filesOf(pods.machines[3]!)
-    pods.start(3)
-    await pods.until(() => pods.failures[3] !== undefined)
-    expect(pods.failures[3]).toMatchObject({
-      code: 'CASSIO_REFUSED',
-      message: expect.stringMatching(/may hold the only copy of writes in \d+ of 1024 partitions/),
-    })
-    expect(filesOf(pods.machines[3]!)).toEqual(before)
-  }, 60_000)
+  deepTest(
+    'a pod was removed with an accepted loss: it keeps its data, and says why',
+    async () => {
+      const pods = await Pods.install(SEED, 5)
+      const remove = [3, 4].map((index) => pods.idOf(index))
+      for (const index of [3, 4]) pods.kill(index)
+      await pods.change({ remove, acceptLoss: true })
+      await pods.untilMoved()
+      pods.restartsLeavers = false
+      pods.start(3)
+      await pods.simulation.advance(3_000)
+      const before = filesOf(pods.machines[3]!)
+      pods.start(3)
+      await pods.until(() => pods.failures[3] !== undefined)
+      expect(pods.failures[3]).toMatchObject({
+        code: 'CASSIO_REFUSED',
+        message: expect.stringMatching(
+          /may hold the only copy of writes in \d+ of 1024 partitions/,
+        ),
+      })
+      expect(filesOf(pods.machines[3]!)).toEqual(before)
+    },
+    60_000,
+  )
 
   test('the power fails at each step: the old node or none remains, and foreign files stay', async () => {
     const pods = await Pods.install(SEED, 4)

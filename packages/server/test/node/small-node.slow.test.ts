@@ -1,3 +1,4 @@
+import { deepOnly } from '../../../../test/tiers'
 import type { NodeServices } from '../../src/node/node-services'
 import { RespClient } from '../protocols/redis/resp-client'
 import { connectClient, withCluster } from './support'
@@ -5,27 +6,27 @@ import { connectClient, withCluster } from './support'
 const MIB = 2 ** 20
 const SMALLEST = { totalMemoryBytes: 368 * MIB }
 
-test.each([
-  [368, 1],
-  [512, 16],
-])('small node: %i MiB, and values of %i MiB: the largest one works', async (total, value) => {
-  const node = { totalMemoryBytes: total * MIB, valueBytesMax: value * MIB }
-  await withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
-    // A transaction counts its keys, too.
-    const largest = Buffer.alloc(value * MIB - 1_024, 'a')
-    const client = await connectClient(cluster, { timeoutMs: 20_000 })
-    const redis = await RespClient.dial(cluster)
-    await cluster.run(client.set('plain', largest))
-    await cluster.run(client.transaction((keys) => void keys.set('atomic', largest)))
-    const multi = [['MULTI'], ['SET', 'queued', largest], ['EXEC']]
-    const answers = await cluster.run(Promise.all(multi.map((words) => redis.ask(...words))))
-    expect(answers).toEqual(['OK', 'QUEUED', ['OK']])
-    for (const key of ['plain', 'atomic', 'queued']) {
-      expect(await cluster.run(redis.ask('GET', key))).toHaveLength(largest.length)
-    }
-    await cluster.run(client.disconnect())
-  })
-})
+test.each<readonly [number, number]>([[368, 1], ...deepOnly([512, 16])])(
+  'small node: %i MiB, and values of %i MiB: the largest one works',
+  async (total, value) => {
+    const node = { totalMemoryBytes: total * MIB, valueBytesMax: value * MIB }
+    await withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
+      // A transaction counts its keys, too.
+      const largest = Buffer.alloc(value * MIB - 1_024, 'a')
+      const client = await connectClient(cluster, { timeoutMs: 20_000 })
+      const redis = await RespClient.dial(cluster)
+      await cluster.run(client.set('plain', largest))
+      await cluster.run(client.transaction((keys) => void keys.set('atomic', largest)))
+      const multi = [['MULTI'], ['SET', 'queued', largest], ['EXEC']]
+      const answers = await cluster.run(Promise.all(multi.map((words) => redis.ask(...words))))
+      expect(answers).toEqual(['OK', 'QUEUED', ['OK']])
+      for (const key of ['plain', 'atomic', 'queued']) {
+        expect(await cluster.run(redis.ask('GET', key))).toHaveLength(largest.length)
+      }
+      await cluster.run(client.disconnect())
+    })
+  },
+)
 
 test('small node: a transaction or script beyond its share: refused, and the node serves', async () => {
   await withCluster({ nodes: 1, seed: 2, node: SMALLEST }, async (cluster) => {

@@ -1,3 +1,4 @@
+import { byTier } from '../../../../test/tiers'
 import { makeCell, openClient, simulate } from '../support'
 
 test.each([
@@ -11,6 +12,8 @@ test.each([
       const { sim, node } = simulate(1)
       await sim.run(async () => {
         const client = await openClient(node.ports, {
+          // Allocating the usual memtable takes longer than the rest.
+          ...byTier({ memtableBytes: 64 * 1024 }, {}),
           blockBytes: 512,
           partitions: 1,
           partitionOf: () => 0,

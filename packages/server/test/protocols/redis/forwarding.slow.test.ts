@@ -1,4 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
 import { withCluster } from '../../node/support'
@@ -117,15 +118,18 @@ describe('passing on: order', () => {
 })
 
 describe('passing on: large answers', () => {
-  test('80 answers of 900 KB at the same time: all arrive, and each script counts once', async () => {
-    await withPassing(async ({ cluster, origin, client }) => {
-      const clients = await dialMany(cluster, origin, 80)
-      const asked = clients.map((each) => each.ask('EVAL', PADDED, 1, 'n', 900))
-      const sizes = (await cluster.run(Promise.all(asked))).map((each) => String(each).length)
-      expect(new Set(sizes)).toEqual(new Set([900_000]))
-      expect(await cluster.run(client.ask('GET', 'n'))).toBe('80')
-    })
-  })
+  deepTest(
+    '80 answers of 900 KB at the same time: all arrive, and each script counts once',
+    async () => {
+      await withPassing(async ({ cluster, origin, client }) => {
+        const clients = await dialMany(cluster, origin, 80)
+        const asked = clients.map((each) => each.ask('EVAL', PADDED, 1, 'n', 900))
+        const sizes = (await cluster.run(Promise.all(asked))).map((each) => String(each).length)
+        expect(new Set(sizes)).toEqual(new Set([900_000]))
+        expect(await cluster.run(client.ask('GET', 'n'))).toBe('80')
+      })
+    },
+  )
 
   test('commands still run after their time is up: later answers are not declined', async () => {
     await withPassing(async ({ cluster, origin, meeting, client }) => {

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { Door, startSites } from './two-sites'
 
 const EVERYWHERE: readonly ConsistencyLevel[] = ['EACH_QUORUM', 'ALL']
@@ -34,7 +35,7 @@ testSeeds('levels: the home moves: all are served as promised', 1, async (seed) 
     }
   }
   await cluster.run(async () => {
-    const workers = ['a', 'b'].map(work)
+    const workers = byTier(['a'], ['a', 'b']).map(work)
     await cluster.members.change({ home: ['west'] })
     isDone = true
     await Promise.all(workers)

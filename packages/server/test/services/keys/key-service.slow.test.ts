@@ -78,18 +78,23 @@ describe('resp keyspace', () => {
         const random = cluster.simulation.random('nemesis')
         const { timers } = cluster.clientPorts('nemesis')
         const pause = (ms: number) => new Promise<void>((resolve) => timers.after(ms, resolve))
-        const { wrong, changes } = await raceWithChanges(cluster, ['a'], 100, async (isOver) => {
-          while (!isOver()) {
-            await pause(random.below(1_000))
-            // The writer's own node stays with the majority: it is to get on.
-            const victim = 1 + random.below(2)
-            if (random.chance(0.5)) cluster.partition([[0, 3 - victim], [victim]])
-            else cluster.pause(victim)
-            await pause(random.below(3_000))
-            cluster.heal()
-            for (const paused of [1, 2]) cluster.resume(paused)
-          }
-        })
+        const { wrong, changes } = await raceWithChanges(
+          cluster,
+          ['a'],
+          byTier(50, 100),
+          async (isOver) => {
+            while (!isOver()) {
+              await pause(random.below(1_000))
+              // The writer's own node stays with the majority: it is to get on.
+              const victim = 1 + random.below(2)
+              if (random.chance(0.5)) cluster.partition([[0, 3 - victim], [victim]])
+              else cluster.pause(victim)
+              await pause(random.below(3_000))
+              cluster.heal()
+              for (const paused of [1, 2]) cluster.resume(paused)
+            }
+          },
+        )
         expect(wrong).toEqual([])
         expect(changes).toBeGreaterThan(100)
       })
