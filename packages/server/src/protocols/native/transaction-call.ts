@@ -39,7 +39,8 @@ export async function answerTransaction(
   const program = (view: TransactionView): TransactionAnswer => {
     // All keys are looked up before any is compared, so that missing ones are read together.
     const found = reads.map(({ key }) => view.find(key))
-    const isSame = reads.every(({ stamp, isThere }, i) => {
+    const isSame = reads.every(({ key, stamp, isThere }, i) => {
+      if (view.isChanged(key)) return false
       const { changed, value } = found[i]!
       return changed === stamp && isThere === (value !== undefined)
     })

@@ -41,9 +41,9 @@ export function inForms(type: DataType): FormOperations {
 
 /** A wrong type is reported before wrong options, as in Redis. */
 function typeFirst(type: DataType, operation: KeyOperation<Reply>): KeyOperation<Reply> {
-  return (found, changed) => {
+  return (found) => {
     if ((dataOf(found)?.[ITEMS_TYPE_AT] ?? type) !== type) throw wrongType()
-    return operation(found, changed)
+    return operation(found)
   }
 }
 

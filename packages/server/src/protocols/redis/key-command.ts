@@ -144,7 +144,7 @@ function readKey(
   }
   const answer = (borrowed: FoundValue | undefined) => {
     header = borrowed?.kind === HEADER_KIND ? borrowed : undefined
-    const { reply } = operation(borrowed, '')
+    const { reply } = operation(borrowed)
     // Elements stay valid, so the writer can take its time.
     if (borrowed === undefined || (header !== undefined && isLong(reply))) return reply
     // The reply may refer to the value's bytes, which are not copied. It is encoded here because
@@ -228,9 +228,9 @@ export function inBothForms<Result>(
   small: KeyOperation<Result>,
   large: (collection: Collection) => Result,
 ): KeyOperation<Result> {
-  return (found, changed) => {
+  return (found) => {
     const collection = largeOf(found, type)
-    if (collection === undefined) return small(found, changed)
+    if (collection === undefined) return small(found)
     const reply = large(collection)
     return { ...nextOf(collection, found!), reply }
   }

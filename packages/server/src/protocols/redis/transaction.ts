@@ -180,9 +180,8 @@ export class Transaction {
         )
       })
     const operation = (keys: TransactionKeys): Reply[] | undefined => {
-      const stamps = names.map((name) => keys.versionOf(name))
-      if (names.some((name, i) => watched.get(name.toString('latin1')) !== stamps[i]))
-        return undefined
+      const same = names.map((name) => keys.hasVersion(name, watched.get(name.toString('latin1'))!))
+      if (same.includes(false)) return undefined
       let left = session.gateway.node.settings.outputBytesMax - session.outputBytes
       const turn = new TurnLimit(session.gateway)
       return operations.map((operation) => {

@@ -483,7 +483,7 @@ export class TransactionCoordinator {
         }
         return true
       }
-      if (outcome.isLarge === true && outcomes.length > 0) return true
+      if (outcome.mustBeFirst === true && outcomes.length > 0) return true
       outcomes.push(outcome)
       if (view.elements!.hasLongScan) return true
       if (this.ports.time.refresh() >= endMs) return outcomes.length === jobs.length

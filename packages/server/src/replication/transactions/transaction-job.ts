@@ -1,7 +1,13 @@
 import type { Timer } from '@cassiopeia/env'
 import { CassioError, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import type { Batch } from './transaction-batches'
-import { nameOf, READ_BYTES_MAX, type TransactionView, tooManyWrites } from './transaction-view'
+import {
+  nameOf,
+  READ_BYTES_MAX,
+  type TransactionView,
+  tooManyBytes,
+  tooManyWrites,
+} from './transaction-view'
 
 /** @param keys The transaction's keys, as far as they are known. */
 export type Elsewhere<Result> = (
@@ -91,10 +97,10 @@ export interface ProgramOutcome {
   readonly result?: unknown
   readonly error?: Error
   /**
-   * The program, or a command in it, may have failed only because earlier transactions of its batch
-   * read or write too much.
+   * The program may have failed only because of earlier transactions of its batch: they read or
+   * write too much, or it needs the stamp of one of their changes.
    */
-  readonly isLarge?: boolean
+  readonly mustBeFirst?: boolean
 }
 
 /**
@@ -108,19 +114,22 @@ export function runIn(
 ): ProgramOutcome {
   const missing = view.missing.size
   const { writtenBytes } = view
-  let isLarge = false
   view.begin()
   try {
     const result = view.attempt(() => {
       const made = program(view)
       if (view.missing.size > missing) throw new Error('keys must be read first')
-      isLarge = view.writtenBytes > VALUE_BYTES_MAX || (!isFirst && view.bytes > READ_BYTES_MAX)
-      if (isLarge) throw tooManyWrites()
+      if (view.lacksStamp) throw new Error('earlier changes must be committed first')
+      if (view.writtenBytes > VALUE_BYTES_MAX) throw tooManyWrites()
+      if (!isFirst && view.bytes > READ_BYTES_MAX) throw tooManyBytes()
       return made
     })
     return { result }
   } catch (error) {
     invariant(view.writtenBytes === writtenBytes, 'a program that fails changes nothing')
-    return { error: error as Error, isLarge: isLarge || view.bytes > READ_BYTES_MAX }
+    invariant(!(isFirst && view.lacksStamp), 'the first program of a batch finds committed keys')
+    const isLarge =
+      (error as CassioError).code === 'CASSIO_VALUE_TOO_LARGE' || view.bytes > READ_BYTES_MAX
+    return { error: error as Error, mustBeFirst: isLarge || view.lacksStamp }
   }
 }

@@ -20,11 +20,13 @@ export interface SeenKey extends FoundKey {
   readonly isLocalRead: boolean
   /** The new value. Undefined: it is unchanged; null: the key is deleted. */
   readonly next: StoredValue | null | undefined
+  /** The number of the program that has given it the new value. */
+  readonly changedBy?: number
 }
 
 const ABSENT: FoundKey = { value: undefined, changed: NO_STAMP }
-/** The stamp of a key that these transactions have changed. It differs from every real stamp. */
-const JUST_NOW: StampText = ''
+/** A program finds this in place of a stamp for a key that it has changed itself. */
+const OWN_CHANGE: StampText = ''
 
 /** The limits for what one transaction may read. */
 export const KEYS_MAX = 10_000
@@ -43,6 +45,10 @@ export type LocalRead = (key: Buffer, name: string) => FoundKey | undefined
  * The keys that the transactions of a batch read and write, as if there were no others. A key that
  * has not been loaded, and cannot be read immediately from this node's replica, is found empty and
  * added to `missing`. The program's result does not count then.
+ *
+ * A new value gets its stamp when the batch is committed. So a program that asks for the stamp of
+ * an earlier program's value is stopped, and runs again in the next batch. Rejected: a provisional
+ * stamp. Programs keep stamps for later transactions, order them, and send them to clients.
  */
 export class TransactionView {
   readonly missing = new Map<string, Buffer>()
@@ -54,6 +60,10 @@ export class TransactionView {
   private localKeyBytes = 0
   /** The size of the keys with a new value, and of these values. */
   writtenBytes = 0
+  /** Whether the current program has asked for a stamp that only the commit will give. */
+  lacksStamp = false
+  /** The number of the current program. */
+  private program = 0
   private readonly seen = new Map<string, SeenKey>()
   /** The keys that the current attempt has changed, as they were before. */
   private changes = new Map<string, SeenKey>()
@@ -88,7 +98,7 @@ export class TransactionView {
   }
 
   private add(key: Buffer, name: string, { value, changed }: FoundKey, isLocalRead: boolean): void {
-    invariant(changed !== JUST_NOW, 'a key that was read has a stamp')
+    invariant(changed !== OWN_CHANGE, 'a key that was read has a stamp')
     this.bytes += valueBytesOf(value)
     this.seen.set(name, { key, value, changed, isLocalRead, next: undefined })
   }
@@ -99,11 +109,20 @@ export class TransactionView {
     if (seen.next === undefined) return seen
     const { next } = seen
     const isThere = next !== null && (next.expiryMs === 0 || next.expiryMs > this.wallMs)
-    return { value: isThere ? next : undefined, changed: JUST_NOW }
+    const value = isThere ? next : undefined
+    if (seen.changedBy === this.program) return { value, changed: OWN_CHANGE }
+    return new UncommittedKey(value, this)
+  }
+
+  /** Whether the batch has changed a key. No client knows its new version then. */
+  isChanged(key: Buffer): boolean {
+    return this.seen.get(nameOf(key))?.next !== undefined
   }
 
   /** Call it before each program, so that each has its own limit of `KEYS_MAX` keys. */
   begin(): void {
+    this.program += 1
+    this.lacksStamp = false
     this.localReads = 0
     this.localKeyBytes = 0
     this.elements?.beginOperation()
@@ -131,7 +150,14 @@ export class TransactionView {
     if (!this.changes.has(name)) this.changes.set(name, seen)
     if (this.writtenBytes > UNCHECKED_BYTES_MAX) throw tooManyWrites()
     const { value, changed, isLocalRead } = seen
-    this.replace(name, { key: seen.key, value, changed, isLocalRead, next })
+    this.replace(name, {
+      key: seen.key,
+      value,
+      changed,
+      isLocalRead,
+      next,
+      changedBy: this.program,
+    })
   }
 
   private replace(name: string, next: SeenKey): void {
@@ -172,6 +198,20 @@ export class TransactionView {
   /** Keys that were only read. */
   get read(): readonly SeenKey[] {
     return [...this.seen.values()].filter((each) => !isWritten(each))
+  }
+}
+
+/** A key that an earlier program of the batch has changed. */
+class UncommittedKey implements FoundKey {
+  constructor(
+    readonly value: StoredValue | undefined,
+    private readonly view: TransactionView,
+  ) {}
+
+  /** Stops the program. */
+  get changed(): StampText {
+    this.view.lacksStamp = true
+    throw new Error('the key gets its stamp when the batch is committed')
   }
 }
 

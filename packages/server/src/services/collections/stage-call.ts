@@ -12,7 +12,7 @@ import { parseKey } from '../../replication/coordinator/explainer'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
 import { isStamp } from '../keys/serial-call'
-import type { AtomicKeys } from '../keys/transaction-keys'
+import type { TransactionKeys } from '../keys/transaction-keys'
 import { generationOf, Staging } from './staging'
 
 const ID_BYTES_MAX = 64
@@ -43,12 +43,12 @@ export async function answerStage(
   }
   const { pages, generation, expiresAtMs, ttlMs, unlessNewerThan } = params
   const wantedMs = keyspaces.givenExpiryOf(key, { expiryMs: expiresAtMs, ttlMs }, node.wallMs())
-  const commit = (keys: AtomicKeys): StageAnswer => {
-    const [found, changed] = keys.update(key, (...state) => ({ reply: state }))
+  const commit = (keys: TransactionKeys): StageAnswer => {
+    const found = keys.find(key)
     // An earlier attempt has succeeded, and its answer was lost.
     if (generationOf(found) === generation.toString('latin1')) return {}
-    if (unlessNewerThan !== undefined && changed > unlessNewerThan) return { isSuperseded: true }
-    if (params.ifAbsent === true && found !== undefined) return { isSuperseded: true }
+    const isNewer = unlessNewerThan !== undefined && keys.stampOf(key) > unlessNewerThan
+    if (isNewer || (params.ifAbsent === true && found !== undefined)) return { isSuperseded: true }
     staging.commit(keys, pages, Math.min(wantedMs, EXPIRY_MS_MAX))
     return {}
   }

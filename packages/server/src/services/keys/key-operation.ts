@@ -1,11 +1,17 @@
-import { HEADER_KIND, type StampText, type StoredValue } from '@cassiopeia/protocol'
+import { HEADER_KIND, type StoredValue } from '@cassiopeia/protocol'
 import type { Collection } from '../../replication/headers/collection'
 import type { ElementSession } from '../../replication/headers/element-session'
 import type { Header } from '../../replication/headers/header'
 import type { KeyState } from '../../replication/paxos/advance'
 
+type FoundState = Pick<KeyState, 'value' | 'changed'>
+
 /** The value of a key as a read has found it. */
 export interface FoundValue extends StoredValue {
+  /**
+   * Within a transaction, read it only if it is needed, and before the operation returns: see
+   * `TransactionView`. It is empty if the same transaction has changed the key.
+   */
   readonly stamp: Buffer
   /**
    * Opens a large collection. Set if the value is a header, and an operation gets it: in
@@ -24,38 +30,31 @@ export interface FoundCollection extends Collection {
  * Decides from the present value what to write and what to answer. Without `next`, the key stays as
  * it is.
  */
-export type KeyOperation<Reply> = (
-  found: FoundValue | undefined,
-  /** The stamp of the key's last change, even if the key has no value; empty if it is unknown. */
-  changed: StampText,
-) => {
+export type KeyOperation<Reply> = (found: FoundValue | undefined) => {
   /** Null: the key is deleted. */
   readonly next?: StoredValue | null
   readonly reply: Reply
 }
 
 /** A text that changes whenever the value does, including when it expires. */
-export function versionIn({ value, changed }: Pick<KeyState, 'value' | 'changed'>): string {
+export function versionIn({ value, changed }: FoundState): string {
   return value === undefined ? `${changed} absent` : changed
 }
 
-export function foundIn({
-  value,
-  changed,
-}: Pick<KeyState, 'value' | 'changed'>): FoundValue | undefined {
-  return value && new Found(value, changed)
+export function foundIn(state: FoundState): FoundValue | undefined {
+  return state.value && new Found(state.value, state)
 }
 
 /** Like `foundIn`, for an operation that may open a large collection. */
 export function foundWith(
   elements: ElementSession,
   key: Buffer,
-  state: Pick<KeyState, 'value' | 'changed'>,
+  state: FoundState,
 ): FoundValue | undefined {
-  const { value, changed } = state
+  const { value } = state
   if (value?.kind !== HEADER_KIND) return foundIn(state)
   const header = elements.headerOf(value, key)
-  return new FoundHeader(header, value.expiryMs, changed, () => elements.open(key, header))
+  return new FoundHeader(header, value.expiryMs, state, () => elements.open(key, header))
 }
 
 /** A copy by `{ ...found }` has no bytes, but `headerOf` finds its header. */
@@ -65,7 +64,7 @@ class FoundHeader implements FoundValue {
   constructor(
     readonly header: Header,
     readonly expiryMs: number,
-    private readonly changed: StampText,
+    private readonly state: FoundState,
     readonly open: () => FoundCollection,
   ) {}
 
@@ -74,7 +73,7 @@ class FoundHeader implements FoundValue {
   }
 
   get stamp(): Buffer {
-    return Buffer.from(this.changed, 'hex')
+    return Buffer.from(this.state.changed, 'hex')
   }
 }
 
@@ -86,7 +85,7 @@ class Found implements FoundValue {
 
   constructor(
     value: StoredValue,
-    private readonly changed: StampText,
+    private readonly state: FoundState,
   ) {
     this.kind = value.kind
     this.bytes = value.bytes
@@ -94,6 +93,6 @@ class Found implements FoundValue {
   }
 
   get stamp(): Buffer {
-    return Buffer.from(this.changed, 'hex')
+    return Buffer.from(this.state.changed, 'hex')
   }
 }

@@ -295,8 +295,9 @@ export class KeyService {
     deadlineMs: number,
   ): Promise<Result> {
     const { coordinator, transactions } = this.owner
-    const operation: Task['run'] = (keyState, _, elements) => ({
-      result: use(foundWith(elements!, key, keyState)),
+    // The stamp is read first, because callers use it after the operation has returned.
+    const operation: Task['run'] = ({ value, changed }, _, elements) => ({
+      result: use(foundWith(elements!, key, { value, changed })),
     })
     const slow = { key, operation, deadlineMs }
     if (isLong && !this.check(key).isSole(this.locate(key).partition)) {
@@ -629,7 +630,7 @@ export class KeyService {
       const found = await this.read(key, safeLevel, deadlineMs).catch((error: CassioError) => {
         throw new CassioError(error.code, error.message, { causes: error.causes, applied })
       })
-      const { next, reply } = operation(found, '')
+      const { next, reply } = operation(found)
       if (next === undefined) return reply
       try {
         const stamp = found && stampAfter(found.stamp, agreedMs)
@@ -649,7 +650,7 @@ export class KeyService {
     return (keyState, _, elements) => {
       const found = foundWith(elements!, key, keyState)
       this.values.observe(valueBytesOf(found))
-      const { next, reply } = operation(found, keyState.changed)
+      const { next, reply } = operation(found)
       if (next === undefined) return { result: reply }
       return { next: next && this.nextValues.toStored(key, next, found, elements!), result: reply }
     }

@@ -1,7 +1,14 @@
-import { HEADER_KIND, NEVER, NO_STAMP } from '@cassiopeia/protocol'
-import type { Task } from '../../replication/paxos/advance'
+import {
+  HEADER_KIND,
+  type Moment,
+  NEVER,
+  NO_STAMP,
+  type StampText,
+  type StoredValue,
+} from '@cassiopeia/protocol'
+import type { KeyState, Task } from '../../replication/paxos/advance'
 import type { TransactionCoordinator } from '../../replication/transactions/transaction-coordinator'
-import type { TransactionView } from '../../replication/transactions/transaction-view'
+import type { FoundKey, TransactionView } from '../../replication/transactions/transaction-view'
 
 /**
  * A round that reads elements takes longer than one that does not, and keeps only this node's
@@ -54,10 +61,23 @@ export function runInTransaction(
   locksFirst = false,
 ): Promise<unknown> {
   const program = (view: TransactionView): unknown => {
-    const { value, changed } = view.find(key)
-    const { next, result } = operation({ value, changed, fence: NEVER }, NO_STAMP, view.elements)
+    const { next, result } = operation(new StateInView(view.find(key)), NO_STAMP, view.elements)
     if (next !== undefined) view.change(key, next)
     return result
   }
   return transactions.run(program, [key], deadlineMs, { locksFirst })
+}
+
+/** Asks the view for the stamp only if the operation needs it, because that may end the batch. */
+class StateInView implements KeyState {
+  readonly value: StoredValue | undefined
+  readonly fence: Moment = NEVER
+
+  constructor(private readonly found: FoundKey) {
+    this.value = found.value
+  }
+
+  get changed(): StampText {
+    return this.found.changed
+  }
 }

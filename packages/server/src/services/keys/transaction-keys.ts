@@ -5,6 +5,7 @@ import {
   invariant,
   isColocatedKey,
   keyspaceIdOfKey,
+  type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
 import { firstCellValue } from '../../replication/headers/generation'
@@ -77,9 +78,19 @@ export class TransactionKeys implements AtomicKeys {
     return foundWith(this.view.elements!, key, this.view.find(key))
   }
 
-  /** See `KeyService.versionOf`. */
+  /** The stamp of the key's last change, even if it has no value. See `FoundValue.stamp`. */
+  stampOf(key: Buffer): StampText {
+    return this.view.find(key).changed
+  }
+
+  /** See `KeyService.versionOf` and `FoundValue.stamp`. */
   versionOf(key: Buffer): string {
     return versionIn(this.view.find(key))
+  }
+
+  /** Compares with an earlier result of `versionOf`. This never waits for the next batch. */
+  hasVersion(key: Buffer, version: string): boolean {
+    return !this.view.isChanged(key) && this.versionOf(key) === version
   }
 
   publish(channel: Buffer, message: Buffer): void {
@@ -105,9 +116,8 @@ export class TransactionKeys implements AtomicKeys {
     checkSizes(key)
     const name = nameOf(key)
     const elements = this.view.elements!
-    const state = this.view.find(key, name)
-    const found = foundWith(elements, key, state)
-    const { next, reply } = operation(found, state.changed)
+    const found = foundWith(elements, key, this.view.find(key, name))
+    const { next, reply } = operation(found)
     if (next !== undefined) {
       this.change(key, next && this.values.toStored(key, next, found, elements), name)
     }

@@ -147,8 +147,8 @@ function setRange(offset: Buffer, value: Buffer, valueBytesMax: number): KeyOper
     value.copy(bytes, from)
     return bytes
   })
-  return (found, changed) => {
-    return value.length === 0 ? { reply: textOf(found)?.length ?? 0 } : change(found, changed)
+  return (found) => {
+    return value.length === 0 ? { reply: textOf(found)?.length ?? 0 } : change(found)
   }
 }
 

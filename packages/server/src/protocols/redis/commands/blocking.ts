@@ -219,9 +219,9 @@ async function takeFrom(
   const { keyService, waiters, repeatedLines } = session.gateway
   const operation = take()
   let expiryMs = 0
-  const takeUnlessGone: KeyOperation<Reply> = (found, changed) => {
+  const takeUnlessGone: KeyOperation<Reply> = (found) => {
     expiryMs = found?.expiryMs ?? 0
-    return isGone() ? { reply: null } : operation(found, changed)
+    return isGone() ? { reply: null } : operation(found)
   }
   const { level } = session
   const taken = (await keyService.update(key, takeUnlessGone, { level })) as readonly Reply[] | null
@@ -233,8 +233,8 @@ async function takeFrom(
     if (rest !== undefined) return rest
   }
   const restore = putBack(taken)
-  const restoreWithExpiry: KeyOperation<Reply> = (found, changed) => {
-    const effect = restore(found, changed)
+  const restoreWithExpiry: KeyOperation<Reply> = (found) => {
+    const effect = restore(found)
     // The key was deleted with its last element, and so was its expiry time.
     if (found !== undefined || !effect.next) return effect
     return { ...effect, next: { ...effect.next, expiryMs } }

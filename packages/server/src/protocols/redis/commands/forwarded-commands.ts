@@ -75,7 +75,7 @@ async function execute(
   }
   const program = (keys: TransactionKeys): ForwardedAnswer => {
     reserve(0)
-    if (watched.some(([key, before]) => keys.versionOf(key) !== before)) return NOTHING_DONE
+    if (watched.some(([key, before]) => !keys.hasVersion(key, before))) return NOTHING_DONE
     const turn = new TurnLimit(gateway)
     let replyBytes = 0
     const replies = parts.map(({ operation }) => {

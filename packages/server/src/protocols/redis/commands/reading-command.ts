@@ -45,7 +45,7 @@ class ReadKeys implements AtomicKeys {
   }
 
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result {
-    const { next, reply } = operation(this.find(key), '')
+    const { next, reply } = operation(this.find(key))
     invariant(next === undefined, 'a command that reads changes nothing')
     return reply
   }

@@ -218,9 +218,9 @@ function deliver(
   }
   const key = keys[0]!
   const operation = readGroupOperation(request, key, ids[0]!, attempt, planContext.wallMs)
-  const runUnlessGone: KeyOperation<Reply> = (found, changed) => {
+  const runUnlessGone: KeyOperation<Reply> = (found) => {
     if (isGone()) return { reply: NO_ARRAY }
-    const { reply, ...effect } = operation(found, changed)
+    const { reply, ...effect } = operation(found)
     return { ...effect, reply: reply ? answer([[key, reply]], session.version) : NO_ARRAY }
   }
   const here = () =>
@@ -292,12 +292,12 @@ function readGroupOperation(
       return entries.map(({ id, fields }) => [formatId(id), fields ?? NO_ARRAY])
     },
   )
-  return (found, changed) => {
+  return (found) => {
     // While the client was waiting, the stream may have been replaced by another value.
     if (attempt > 0 && !isStream(found)) {
       throw new ReplyError('UNBLOCKED the stream key no longer exists')
     }
-    return operation(found, changed)
+    return operation(found)
   }
 }
 

@@ -52,8 +52,8 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
           return formatId(id)
         },
       )
-      return (found, changed) => {
-        return isKept && found === undefined ? { reply: null } : add(found, changed)
+      return (found) => {
+        return isKept && found === undefined ? { reply: null } : add(found)
       }
     },
   ),
@@ -67,7 +67,7 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
       const ids = args.map((text) => parseIdArgument(text))
       return stream.xdel(present, ids)
     }, same)
-    return (found, changed) => (found === undefined ? { reply: 0 } : remove(found, changed))
+    return (found) => (found === undefined ? { reply: 0 } : remove(found))
   }),
   command('xtrim', -4, ['write'], [TRIM], 'Deletes the oldest entries.', (args, context) => {
     const { trim, rest } = parseTrim(args, context)

@@ -233,7 +233,7 @@ function withPlainWrite(spec: KeyCommandSpec): CommandSpec {
       const hasOptions = spec.name === 'set' && rest.length > 1
       const isPlain = !hasOptions || !dependsOnValue(parseSetOptions('set', rest.slice(1)))
       if (!isPlain) return command.run(session, args)
-      const { next } = spec.plan(rest, session.gateway.planContext, key!)(undefined, '')
+      const { next } = spec.plan(rest, session.gateway.planContext, key!)(undefined)
       return session.gateway.keyService.write(key!, next!, session.level).then(() => OK)
     },
   }
