@@ -56,16 +56,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'keys, and no node applies rule 2 of paxos/home.ts to the undeclared one. A read at ' +
       'LOCAL_QUORUM misses the change until the decided cell has spread.',
   },
-  {
-    file: 'packages/server/test/node/unset-clock.test.ts',
-    test: 'unset clock: a node starts in 1970: it serves nothing, and begins once its clock is set',
-    seed: 1,
-    symptom: /^1?\d of 20 increments were served$/,
-    cause:
-      "`answerSerial` forwards a change to the key's leader without checking `servingRefusal`, " +
-      'so a node with a wrong clock refuses only the keys that it leads itself. The leader ' +
-      'carries out the others, although guarantees.md says that such a node serves nothing.',
-  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {

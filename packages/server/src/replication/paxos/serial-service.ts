@@ -563,7 +563,7 @@ export class SerialService {
    * @returns undefined if it is this node.
    */
   leaderOf(key: Buffer): PeerLink | undefined {
-    const view = this.view
+    const view = this.viewForForwarding
     if (view === undefined || !this.tuning.hasLeaders) return undefined
     const { holders, scheme } = view.rowOf(this.partitionOf(key))
     const serves = (seat: number) =>
@@ -686,7 +686,7 @@ export class SerialService {
    * this one. It lies in the home of the lowest key.
    */
   meetingNodeFor(place: Place): PeerLink | undefined {
-    const { view } = this
+    const view = this.viewForForwarding
     if (view === undefined) return undefined
     const scheme = this.home?.schemeOf(place)
     const first = view.peers.findIndex(
@@ -698,6 +698,14 @@ export class SerialService {
     return first < 0 || first === view.ownIndex ? undefined : view.peers[first]
   }
 
+  /**
+   * Undefined while this node's clock is wrong. It then forwards no operation, so its coordinator
+   * refuses them all, and knows what to say about their earlier attempts.
+   */
+  private get viewForForwarding(): ClusterView | undefined {
+    return this.parts.stamper.servingRefusal === undefined ? this.view : undefined
+  }
+
   /** A node whose clock is wrong carries out no operations, not even for other nodes. */
   private hasRightClock(peer: PeerLink | undefined): boolean {
     return peer === undefined || !this.parts.stamper.hasWrongClock(peer.name)
@@ -707,6 +715,11 @@ export class SerialService {
   isPurged(key: Buffer): boolean {
     const id = keyspaceIdOfKey(key)
     return !this.hasKeyspace(id) && id >>> 8 <= (this.view?.map.keyspacesCreated ?? 0)
+  }
+
+  /** The keyspaces of this node's map. Any change of one makes a new list. */
+  get keyspaces(): ClusterView['map']['keyspaces'] {
+    return this.view?.map.keyspaces
   }
 
   /** Whether this node's map lists a keyspace, even as dropped. */

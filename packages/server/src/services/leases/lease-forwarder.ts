@@ -81,9 +81,10 @@ export class LeaseForwarder {
     })
   }
 
-  /** @returns undefined if this node is in the home, or reaches no replica there. */
+  /** @returns undefined if this node is in the home, reaches no replica there, or must refuse. */
   private choose(key: Buffer): PeerLink | undefined {
-    const { view } = this.node
+    const { view, coordinator } = this.node
+    if (coordinator.shared.stamper.servingRefusal !== undefined) return undefined
     if (isAtHome(view, key)) return undefined
     const { holders, scheme } = rowOf(view, key)
     const live = holders.filter(

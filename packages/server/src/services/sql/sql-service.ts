@@ -183,6 +183,9 @@ export class SqlService {
     if (node.epoch === 0) throw node.notFormed()
     const level = given ?? this.readLevel
     this.checkTimer ??= node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
+    // The view drops expired rows by this node's clock.
+    const { servingRefusal } = node.coordinator.shared.stamper
+    if (servingRefusal !== undefined) throw servingRefusal
     let view = views.get(level)
     if (view === undefined || view.error !== undefined) {
       view = new NodeView(node, this.ports, level)
