@@ -7,50 +7,43 @@ import {
   STAMP_BYTES,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import { argument, KEY, optional } from '../arguments/command-arguments'
+import { argument, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
 import { parseInteger } from '../protocol/integers'
 import { syntaxError } from '../protocol/refusals'
-import type { Reply } from '../protocol/reply'
-import type { RespSession } from '../resp-session'
-import { runSubcommand, type Subcommands } from '../subcommands'
+import { type KeySubcommand, keyFamily } from './key-family'
 
 /**
  * An element's cell without the user's bytes: its key has a generation, a kind and 8 bytes more.
  */
 const ELEMENT_BYTES = cellBytes(COLOCATED_REST_AT + STAMP_BYTES + 9, 0)
 
-const SUBCOMMANDS: Subcommands = {
+const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
   usage: {
     arity: -3,
-    arguments: [KEY, optional(argument('count', 'integer', 'SAMPLES'))],
+    arguments: [optional(argument('count', 'integer', 'SAMPLES'))],
     summary: 'Returns how many bytes a key and its value need on each replica.',
-    run: usage,
+    plan: (options, _context, key) => {
+      checkUsageOptions(options)
+      return (found) => ({ reply: found && usageOf(key, found) })
+    },
   },
 }
 
 export const MEMORY_COMMANDS: readonly CommandSpec[] = [
-  {
+  keyFamily({
     name: 'memory',
     arity: -2,
     flags: [],
     group: 'server',
     since: '4.0.0',
-    keysIn: (args) => args.slice(1, 2),
     subcommands: SUBCOMMANDS,
     summary: 'Returns how much memory a key needs.',
-    run: runSubcommand('memory', SUBCOMMANDS),
-  },
+  }),
 ]
 
-async function usage(session: RespSession, [key, ...options]: Buffer[]): Promise<Reply> {
-  checkUsageOptions(options)
-  const found = await session.gateway.keyService.read(key!, session.level)
-  return found && usageOf(key!, found)
-}
-
 /** Returns the size of a key's cells. That of a large collection's elements is an estimate. */
-export function usageOf(key: Buffer, { kind, bytes }: StoredValue): number {
+function usageOf(key: Buffer, { kind, bytes }: StoredValue): number {
   const own = cellBytes(key.length, bytes.length)
   if (kind !== HEADER_KIND) return own
   const size = collectionSizeOf(bytes)
@@ -64,7 +57,7 @@ export function usageOf(key: Buffer, { kind, bytes }: StoredValue): number {
  * to measure.
  * @throws ReplyError for wrong options.
  */
-export function checkUsageOptions(options: readonly Buffer[]): void {
+function checkUsageOptions(options: readonly Buffer[]): void {
   for (let i = 0; i < options.length; i += 2) {
     const isSamples = options[i]!.toString('latin1').toLowerCase() === 'samples'
     const count = options[i + 1]

@@ -16,7 +16,6 @@ import { unpacked } from '../protocol/strings-reply'
 import { checkChannelSize } from '../pubsub/channels'
 import type { RespSession } from '../resp-session'
 import { prefixOf, withWholeKeys } from '../whole-keys'
-import { checkUsageOptions, usageOf } from './memory'
 import { findKeyspace } from './select'
 
 /**
@@ -204,13 +203,6 @@ type OwnCommand = (keys: AtomicKeys, session: Caller, args: readonly Buffer[]) =
  */
 const OWN_COMMANDS: Readonly<Record<string, OwnCommand>> = Object.freeze({
   echo: (_keys, _session, [message]) => message,
-  memory: (keys, _session, [subcommand, key, ...options]) => {
-    if (subcommand!.toString('latin1').toLowerCase() !== 'usage') return unknownCommand()
-    if (key === undefined) return wrongArguments()
-    checkUsageOptions(options)
-    const found = keys.find(key)
-    return found && usageOf(key, found)
-  },
   ping: (_keys, _session, [message, ...more]) => {
     if (more.length > 0) return refusal("wrong number of arguments for 'ping' command")
     return message ?? new Status('PONG')

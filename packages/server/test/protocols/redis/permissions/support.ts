@@ -1,7 +1,7 @@
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../../../src'
 import { type AccessWorld, SECRET, withAccess } from '../../../cluster/access/support'
 import type { Answer } from '../reply-parser'
-import { expectAnswers, RespClient } from '../resp-client'
+import { encodeRequest, expectAnswers, RespClient } from '../resp-client'
 
 export const NO_KEYS = /^NOPERM this user has no permissions to access one of the keys used as/
 export const NO_CHANNELS = /^NOPERM this user has no permissions to access one of the channels/
@@ -18,6 +18,13 @@ export class Caller {
   async ask(request: string | readonly (string | Buffer)[]): Promise<Answer> {
     const words = typeof request === 'string' ? request.split(' ') : request
     return textOf(await this.cluster.run(this.client.ask(...words)))
+  }
+
+  /** Sends the requests in one piece, and only then reads their answers. */
+  async pipeline(requests: readonly (string | readonly string[])[]): Promise<Answer[]> {
+    const words = requests.map((each) => (typeof each === 'string' ? each.split(' ') : each))
+    this.client.write(Buffer.concat(words.map(encodeRequest)))
+    return (await this.cluster.run(Promise.all(words.map(() => this.client.next())))).map(textOf)
   }
 
   async next(): Promise<Answer> {

@@ -1,0 +1,64 @@
+import { byTier } from '../../../../../test/tiers'
+import { withCluster } from '../../node/support'
+import { ON_KEYS, withKeys } from './permissions/examples'
+import { Caller } from './permissions/support'
+import type { Answer } from './reply-parser'
+import { RespClient } from './resp-client'
+
+/** The commands that create a key, by the letter of its type. */
+const CREATING: Readonly<Record<string, readonly string[]>> = {
+  s: ['APPEND $ 7'],
+  h: ['HSET $ f v'],
+  l: ['RPUSH $ v v'],
+  e: ['SADD $ v'],
+  z: ['ZADD $ 1 v'],
+  x: ['XADD $ 1-1 f v', 'XGROUP CREATE $ g 0', 'XGROUP CREATECONSUMER $ g c'],
+}
+const SCANS = ['keys $s*', 'dbsize $s', 'randomkey $s', 'scan 0 COUNT 10000 $s']
+/** Their answers show times or stamps. */
+const VARYING = /^(cassio\.explain|xadd|xinfo)/
+const NODES = byTier(1, 3)
+
+/** `permissions/every-command` checks that `ON_KEYS` has every command with a key. */
+const CASES = [...ON_KEYS, ...SCANS.map((line) => line.split(' '))].map((words, i) => {
+  const keys = words.flatMap((word) => /^\$([a-z]\d?)/.exec(word)?.[1] ?? [])
+  const sent = i < ON_KEYS.length || words[0] === 'keys' ? words : words.slice(0, -1)
+  return { request: withKeys(sent, () => ''), keys }
+})
+
+function shown(request: readonly string[], answers: readonly Answer[]): string[] {
+  const line = request.join(' ')
+  const text = JSON.stringify(answers, (_, each) => (each instanceof Error ? each.message : each))
+  return [line, VARYING.test(line) ? text.replace(/[\w.:]*\d[\w.:]*/g, '#') : text]
+}
+
+test('resp: every command with a key, in a pipeline or in MULTI: it keeps its place', async () => {
+  await withCluster({ nodes: NODES, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const caller = new Caller(await RespClient.dial(cluster), cluster)
+    for (const { request, keys } of CASES) {
+      // Each of these has a single key, so it waits for no more than it must.
+      const before = keys.flatMap((key) => CREATING[key[0]!]!.map((line) => line.replace('$', key)))
+      const after = keys.flatMap((key) => [`TYPE ${key}`, `DEL ${key}`])
+      const requests = [...before, request, ...after]
+      const inTurn: Answer[] = []
+      for (const each of requests) inTurn.push(await caller.ask(each))
+      const expected = shown(request, inTurn)
+      expect(shown(request, await caller.pipeline(requests))).toEqual(expected)
+      await caller.ask('UNWATCH')
+      if (request[0] === 'watch') continue
+      const answers = await caller.pipeline(['MULTI', ...requests, 'EXEC'])
+      expect(shown(request, answers.at(-1) as Answer[])).toEqual(expected)
+    }
+  })
+})
+
+test('resp: OBJECT and MEMORY in MULTI: the transaction stays atomic', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: { respAtomicOnly: true } }, async (cluster) => {
+    const caller = new Caller(await RespClient.dial(cluster), cluster)
+    await caller.ask('SET k old')
+    await cluster.advance(3_000)
+    const lines = ['OBJECT IDLETIME k', 'SET k 1', 'OBJECT IDLETIME k', 'MEMORY USAGE k', 'DEL k']
+    const answers = await caller.pipeline(['MULTI', ...lines, 'EXEC'])
+    expect(answers.at(-1)).toEqual([3, 'OK', 0, 34, 1])
+  })
+})
