@@ -88,18 +88,20 @@ const XREAD: CommandSpec = {
   run: async (session, args) => {
     const { count, blockMs, keys, ids } = parseRequest(args, false)
     const { keyService } = session.gateway
-    // `$` means the last entry at this moment.
     const from = await forEach(session, [...ids.entries()], async ([i, text]) => {
       if (!is(text, '$')) return idOf(text, undefined)
       return keyService.readInPlace(keys[i]!, session.level, (borrowed) =>
         idOf(text, streamOf(borrowed)),
       )
     })
+    const firstOrder = orderOfFirstReads(ids)
     const find = async (attempt: number, level: ConsistencyCode): Promise<Reply> => {
       const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
       const found: Found[] = []
       const size = keys.length > 1 ? new ReplySizeLimit(session) : undefined
-      for (const [i, key] of keys.entries()) {
+      for (const i of attempt === 0 ? firstOrder : keys.keys()) {
+        if (attempt === 0 && found.length > 0 && is(ids[i]!, '$')) break
+        const key = keys[i]!
         const has = (borrowed: FoundValue | undefined) =>
           isStream(borrowed) && hasAfter(streamOf(borrowed), from[i]!)
         if (attempt > 0 && !(await seemsToHold(session, key, level, has))) continue
@@ -154,6 +156,19 @@ export const STREAM_READ_COMMANDS: readonly CommandSpec[] = [XREAD, XREADGROUP]
 
 /** The entries that were found in one stream. */
 type Found = readonly [Buffer, Reply]
+
+/**
+ * Returns the indexes of XREAD's streams, those with `$` last.
+ *
+ * `$` stands for the last ids of all streams at one moment, but each is read separately. So the
+ * first attempt reads them again. If it finds nothing, they all were the last ids between the two
+ * reads. If it finds a new entry, the command begins just before that entry and is served by it.
+ * It must then report no further stream with `$`: there a later entry may have counted as old.
+ */
+function orderOfFirstReads(ids: readonly Buffer[]): readonly number[] {
+  const all = [...ids.keys()]
+  return [...all.filter((i) => !is(ids[i]!, '$')), ...all.filter((i) => is(ids[i]!, '$'))]
+}
 
 function findOrBlock(
   session: RespSession,
