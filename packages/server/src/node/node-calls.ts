@@ -40,7 +40,7 @@ import { runForwarded } from '../protocols/redis/commands/forwarded-commands'
 import type { Subscribers } from '../protocols/redis/pubsub/channels'
 import type { RespGateway } from '../protocols/redis/resp-gateway'
 import { Explainer, parseKey } from '../replication/coordinator/explainer'
-import type { KeyspaceRules } from '../replication/coordinator/keyspace-rules'
+import { epochIn, type KeyspaceRules } from '../replication/coordinator/keyspace-rules'
 import { Scanner } from '../replication/coordinator/scanner'
 import { serveTogether } from '../replication/paxos/peer-batches'
 import { readDecided } from '../replication/paxos/read-decided'
@@ -231,8 +231,11 @@ export class NodeCalls {
     return times.watch(Verb.scan, code, undefined, async () => {
       const { servingRefusal } = this.parts.stamper
       if (servingRefusal !== undefined) throw servingRefusal
+      const { keyspaces } = coordinator.shared
+      const { epoch } = keyspaces
       const readable = (prefix: Buffer) => login.readableWithin(prefix, 'scan').prefixes
       const page = await this.scanner.answer(view, method, params, deadlineMs, readable)!
+      checkKeyspaces(keyspaces, params, epoch)
       return withoutHeaders(collections, page, {
         level: ConsistencyLevel[level!],
         keysOnly: keysOnly!,
@@ -243,18 +246,20 @@ export class NodeCalls {
   }
 
   private serial(params: unknown, deadlineMs: number, isFirst: boolean): Promise<SerialAnswer> {
-    return answerSerial(this.parts.serial, params, this.serialOptionsOf(deadlineMs, isFirst))
+    const options = this.serialOptionsOf(params, deadlineMs, isFirst)
+    return answerSerial(this.parts.serial, params, options)
   }
 
   private transaction(params: unknown, deadlineMs: number, isFirst: boolean): Promise<unknown> {
     const { transactions, redis, node } = this.parts
-    const options = this.serialOptionsOf(deadlineMs, isFirst)
+    const options = this.serialOptionsOf(params, deadlineMs, isFirst)
     if (!isFirst) return answerTransaction(transactions, params, options)
     const level = levelIn(params)
+    const { forwarded } = options.keyspaces
     const elsewhere = (untilMs: number, keys: readonly Buffer[], bytes: number) =>
       redis.others.askMeetingNode(
         'transaction',
-        params,
+        { ...(params as object), ...forwarded },
         { keys, level, deadlineMs: untilMs },
         bytes,
       ) as Promise<TransactionAnswer> | undefined
@@ -278,8 +283,13 @@ export class NodeCalls {
     )
   }
 
-  private serialOptionsOf(deadlineMs: number, isFirst: boolean): SerialCallOptions {
+  private serialOptionsOf(
+    params: unknown,
+    deadlineMs: number,
+    isFirst: boolean,
+  ): SerialCallOptions {
     const { node } = this.parts
+    const { keyspaces } = node.coordinator.shared
     const { valueBytesMax, readOnly: isReadOnly } = node.settings
     return {
       wallMs: node.wallMs(),
@@ -288,7 +298,8 @@ export class NodeCalls {
       deadlineMs,
       isFirst,
       lines: this.lines,
-      keyspaces: node.coordinator.shared.keyspaces,
+      keyspaces,
+      epoch: (isFirst ? undefined : epochIn(params)) ?? keyspaces.epoch,
     }
   }
 
@@ -378,16 +389,16 @@ export class NodeCalls {
 }
 
 /** Checks the keyspaces that a call names. @throws CassioError CASSIO_NO_KEYSPACE. */
-function checkKeyspaces(rules: KeyspaceRules, params: unknown): void {
+function checkKeyspaces(rules: KeyspaceRules, params: unknown, epoch?: number): void {
   const { key, prefix, reads, writes } = (params ?? {}) as Readonly<Record<string, unknown>>
-  if (key instanceof Uint8Array) rules.check(key)
+  if (key instanceof Uint8Array) rules.check(key, epoch)
   for (const list of [reads, writes]) {
     for (const each of Array.isArray(list) ? list : []) {
-      if (each?.key instanceof Uint8Array) rules.check(each.key)
+      if (each?.key instanceof Uint8Array) rules.check(each.key, epoch)
     }
   }
   if (!(prefix instanceof Uint8Array) || !isKeyspaceKey(prefix)) return
-  const refusal = rules.refusalById(keyspaceIdOfKey(prefix))
+  const refusal = rules.refusalById(keyspaceIdOfKey(prefix), epoch)
   if (refusal !== undefined) throw refusal
 }
 

@@ -584,11 +584,13 @@ export class ClientSession implements LinkOwner, Requester {
     deadlineMs: number,
     epoch: number | undefined,
   ): Promise<unknown> {
-    const refusal =
-      this.login.quota?.admitRequest(this.login, !isUnrefused(method, params)) ??
-      (epoch === undefined ? undefined : this.renameRefusalOf(keyspaceIdsOfCall(params), epoch))
+    const refusal = this.login.quota?.admitRequest(this.login, !isUnrefused(method, params))
     if (refusal !== undefined) return Promise.reject(refusal)
-    const call = () => this.node.call(method, params, deadlineMs, this.login)
+    const call = () => {
+      const renamed = epoch && this.renameRefusalOf(keyspaceIdsOfCall(params), epoch)
+      if (renamed) return Promise.reject(renamed)
+      return this.node.call(method, params, deadlineMs, this.login)
+    }
     if (this.gate.isOpen || !GATED_METHODS.has(method)) return call()
     const isRepeat = (params as { isRepeat?: unknown } | null | undefined)?.isRepeat === true
     return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(() => {

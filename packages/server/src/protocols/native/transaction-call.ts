@@ -25,7 +25,7 @@ const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 export async function answerTransaction(
   transactions: Pick<TransactionCoordinator, 'run'>,
   given: unknown,
-  { wallMs, valueBytesMax, isReadOnly, deadlineMs, isFirst, keyspaces }: SerialCallOptions,
+  { wallMs, valueBytesMax, isReadOnly, deadlineMs, isFirst, keyspaces, epoch }: SerialCallOptions,
   forwarder?: (
     deadlineMs: number,
     keys: readonly Buffer[],
@@ -36,7 +36,9 @@ export async function answerTransaction(
   if (isReadOnly && isFirst && writes.length > 0) throw readOnlyError()
   for (const { key } of reads) checkSizes(key)
   for (const { key, value } of writes) checkSizes(key, value?.bytes, value?.kind, valueBytesMax)
+  const keys = [...reads, ...writes].map(({ key }) => key)
   const program = (view: TransactionView): TransactionAnswer => {
+    for (const key of keys) keyspaces.check(key, epoch)
     // All keys are looked up before any is compared, so that missing ones are read together.
     const found = reads.map(({ key }) => view.find(key))
     const isSame = reads.every(({ key, stamp, isThere }, i) => {
@@ -46,14 +48,12 @@ export async function answerTransaction(
     })
     if (!isSame) return { applied: false, ...(wantsSnapshot && snapshotOf(found)) }
     for (const { key, value } of writes) {
-      keyspaces.check(key)
       const isFull = value !== null && keyspaces.quotaRefusalOf(key) !== undefined
       if (isFull) keyspaces.checkGrowth(key, value, view.find(key).value)
       view.change(key, value && expiring(key, value, { keyspaces, wallMs }))
     }
     return { applied: true }
   }
-  const keys = [...reads, ...writes].map(({ key }) => key)
   const pass = (untilMs: number) => {
     const keyBytes = keys.reduce((sum, { length }) => sum + length, 0)
     return forwarder?.(untilMs, keys, keyBytes + valueBytesOf(writes))

@@ -36,6 +36,8 @@ export interface ForwardedCommands {
    * with the encoded replies alone, and publish the messages themselves.
    */
   readonly origin?: Origin | undefined
+  /** See `KeyspaceRules.forwarded`. */
+  readonly epoch?: number
 }
 
 /** What the results of commands depend on at the client's node. */
@@ -81,7 +83,8 @@ export function forward(
   if (bytes > FORWARDED_BYTES_MAX) return undefined
   const { valueBytesMax } = gateway.node.settings
   const origin: Origin = { maxValueBytes: valueBytesMax, ...(channels && { channels }) }
-  const withoutLogin: ForwardedCommands = { commands, watched, version, origin }
+  const { forwarded } = gateway.node.coordinator.shared.keyspaces
+  const withoutLogin: ForwardedCommands = { commands, watched, version, origin, ...forwarded }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
   return gateway.others
     .askMeetingNode('resp', params, { keys, keyspaceId: keyspace?.id, level, deadlineMs }, bytes)
@@ -162,8 +165,11 @@ export function changeKey<Result = Reply>(
 ): Promise<Result> {
   const forwarded = gateway.keyService.passing(key, forwarder)
   if (forwarded === undefined) return runLocally()
+  const { keyspaces } = gateway.node.coordinator.shared
+  const { epoch } = keyspaces
   return forwarded.catch((error) => {
-    if (error instanceof NotForwarded) return runLocally()
-    throw error
+    if (!(error instanceof NotForwarded)) throw error
+    keyspaces.check(key, epoch)
+    return runLocally()
   })
 }

@@ -163,6 +163,7 @@ export class Transaction {
   }
 
   private async runAtomically(session: RespSession, watched: Watched): Promise<Reply> {
+    for (const queued of this.queue) checkKeyspace(queued)
     const operations = this.queue.map(({ command, args }) => {
       return isAboutKeys(command) ? parseOperation(command, session, args) : undefined
     })
@@ -287,6 +288,11 @@ async function hasChanged(session: RespSession, watched: Watched): Promise<boole
   return names.some((name, i) => watched.get(name) !== stamps[i])
 }
 
+/** A command's keys were made whole when it was queued. @throws CassioError CASSIO_NO_KEYSPACE. */
+function checkKeyspace({ command, keyspace }: Queued): void {
+  if (isAboutKeys(command)) keyspace.check()
+}
+
 function checkIfChanged(login: Login, { command, args, permissions, keyspace }: Queued): void {
   if (login.permissions !== permissions) checkCommand(login, command.spec, args, keyspace)
 }
@@ -302,6 +308,7 @@ async function replyOf(
     if (turn.isDue) await turn.yield()
     // An earlier command of the transaction may have been AUTH or ACL SETUSER.
     checkIfChanged(session.login, queued)
+    checkKeyspace(queued)
     const reply = await queued.command.run(session, queued.args)
     const bytes = bytesIn(reply)
     return bytes <= SMALL_REPLY_BYTES || size.fits(bytes) ? reply : DROPPED

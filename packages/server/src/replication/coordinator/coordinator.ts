@@ -99,16 +99,17 @@ export class Coordinator {
   /** Uses a cluster map from now on. Requests whose replicas have changed by it begin anew. */
   setView(view: ClusterView): void {
     const { shared } = this
+    const { epoch } = shared.keyspaces
     shared.view = view
     shared.keyspaces.setMap(view.map)
     shared.operations.forEach((operation) => {
       operation.view = view
       if (view.rowOf(operation.partition).version === operation.row.version) return
-      if (operation instanceof ReadOperation) this.reads.replan(operation)
+      if (operation instanceof ReadOperation) this.reads.replan(operation, epoch)
       else if (operation instanceof SliceOperation) this.slices.replan(operation)
       else if (operation instanceof MutationOperation) this.mutations.replan(operation)
       else if (!(operation as WriteOperation).acknowledged) {
-        this.writes.replan(operation as WriteOperation)
+        this.writes.replan(operation as WriteOperation, epoch)
       }
     })
   }

@@ -17,6 +17,28 @@ import {
 import type { HeaderValue } from '../headers/header'
 
 /**
+ * Whether a keyspace is still the one that a client has chosen. A client finds an id by a name or a
+ * number, in the map of some epoch. The id outlives the name: after `undrop --as` it serves again,
+ * while the name may be that of another keyspace. For this client it then stays dropped.
+ *
+ * This rule judges all protocols. The SDK sends its epoch, a `ClientKeyspace` keeps that of Redis
+ * or HTTP, and a request in progress keeps `KeyspaceRules.epoch`, because its node may be behind.
+ */
+export function servesSince(keyspace: Keyspace, epoch: number): boolean {
+  return keyspace.isDropped !== true && !isRenamedAfter(keyspace, epoch)
+}
+
+function isRenamedAfter({ renamedEpoch = 0 }: Keyspace, epoch: number): boolean {
+  return renamedEpoch > epoch
+}
+
+/** Returns the epoch that `KeyspaceRules.forwarded` has added to a call, if there is one. */
+export function epochIn(params: unknown): number | undefined {
+  const { epoch } = (params ?? {}) as { readonly epoch?: number }
+  return Number.isSafeInteger(epoch) ? epoch : undefined
+}
+
+/**
  * Applies the settings of keyspaces to the requests that this node coordinates. Each method takes a
  * key as it is stored, and costs one comparison for nearly all keys of keyspace 0.
  *
@@ -26,6 +48,8 @@ import type { HeaderValue } from '../headers/header'
 export class KeyspaceRules {
   /** Returns the size of a keyspace with a quota, as the nodes have last reported it. */
   sizeOf: (id: number) => number = () => 0
+  /** The epoch of the map from which this node has its keyspaces; 0 until it has had one. */
+  epoch = 0
   private map: Pick<ClusterMap, 'keyspaces'> = {}
   private byNumber: (Keyspace | undefined)[] = []
 
@@ -33,41 +57,55 @@ export class KeyspaceRules {
 
   setMap(map: ClusterMap): void {
     if (map.keyspaces === this.map.keyspaces) return
+    this.epoch = map.epoch
     this.map = { ...(map.keyspaces && { keyspaces: map.keyspaces }) }
     this.byNumber = []
     for (const each of map.keyspaces ?? []) this.byNumber[keyspaceNumber(each.id)] = each
   }
 
-  /** Why a request for the key `bytes[from..to)` is refused; undefined if it is not. */
-  refusalOf(bytes: Uint8Array, from = 0, to: number = bytes.length): CassioError | undefined {
-    const id = keyspaceIdOfKey(bytes, from, to)
-    if (id === 0) return undefined
-    if (to - from === KEYSPACE_PREFIX_BYTES) return keyLengthError(0)
-    return this.refusalById(id)
-  }
-
-  /** @returns CASSIO_NO_KEYSPACE if the map lacks the keyspace, or has it as dropped. */
-  refusalById(id: number): CassioError | undefined {
-    const keyspace = this.byId(id)
-    if (id === 0 || (keyspace !== undefined && keyspace.isDropped !== true)) return undefined
-    const given = keyspace ? `${JSON.stringify(keyspace.name)} any more` : `with the id ${id}`
-    return noKeyspaceError(this.map, given)
+  /** The fields that a forwarded call gets, so that the other node can apply `servesSince`. */
+  get forwarded(): { readonly epoch?: number } {
+    return this.epoch === 0 ? {} : { epoch: this.epoch }
   }
 
   /**
-   * Refuses a client whose map is older than the keyspace's name. It has found the id by the former
-   * name, which may now be that of another keyspace.
+   * Why a request for the key `bytes[from..to)` is refused; undefined if it is not.
+   * @param epoch `this.epoch` when the request began. By default it begins now.
+   */
+  refusalOf(
+    bytes: Uint8Array,
+    from = 0,
+    to: number = bytes.length,
+    epoch?: number,
+  ): CassioError | undefined {
+    const id = keyspaceIdOfKey(bytes, from, to)
+    if (id === 0) return undefined
+    if (to - from === KEYSPACE_PREFIX_BYTES) return keyLengthError(0)
+    return this.refusalById(id, epoch)
+  }
+
+  /** @returns CASSIO_NO_KEYSPACE if the map lacks the keyspace, or `servesSince` is false. */
+  refusalById(id: number, epoch: number = this.epoch): CassioError | undefined {
+    const keyspace = this.byId(id)
+    if (id === 0 || (keyspace !== undefined && servesSince(keyspace, epoch))) return undefined
+    if (keyspace === undefined) return noKeyspaceError(this.map, `with the id ${id}`)
+    if (keyspace.isDropped !== true) return this.formerNameError(id)
+    return noKeyspaceError(this.map, `${JSON.stringify(keyspace.name)} any more`)
+  }
+
+  /**
+   * Refuses an SDK client whose map is older than the keyspace's name: see `servesSince`.
    * @param epoch That of the client's map; 0 if it has none.
    */
   renameRefusalOf(id: number, epoch: number): CassioError | undefined {
-    const { renamedEpoch = 0 } = this.byId(id) ?? {}
-    if (epoch === 0 || epoch >= renamedEpoch) return undefined
-    return noKeyspaceError(this.map, `with the id ${id} and its former name`)
+    const keyspace = this.byId(id)
+    const isOld = epoch !== 0 && keyspace !== undefined && isRenamedAfter(keyspace, epoch)
+    return isOld ? this.formerNameError(id) : undefined
   }
 
   /** @throws CassioError `refusalOf`. */
-  check(key: Uint8Array): void {
-    const refusal = this.refusalOf(key)
+  check(key: Uint8Array, epoch?: number): void {
+    const refusal = this.refusalOf(key, 0, key.length, epoch)
     if (refusal !== undefined) throw refusal
   }
 
@@ -124,6 +162,10 @@ export class KeyspaceRules {
     if (ttlMs === undefined) return this.expiryOf(key, expiryMs || DEFAULT_EXPIRY)
     if (ttlMs === Number.POSITIVE_INFINITY) return 0
     return Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX)
+  }
+
+  private formerNameError(id: number): CassioError {
+    return noKeyspaceError(this.map, `with the id ${id} and its former name`)
   }
 
   private byId(id: number): Keyspace | undefined {

@@ -132,10 +132,13 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     return this.readsAtHand && isLocalRead(view, view.rowOf(partition), level)
   }
 
-  /** Begins a read anew with the current replicas, because they have changed. */
-  replan(read: ReadOperation): void {
+  /**
+   * Begins a read anew with the current replicas, because they have changed.
+   * @param epoch `KeyspaceRules.epoch` before the change.
+   */
+  replan(read: ReadOperation, epoch: number): void {
     const { shared } = this
-    const refusal = shared.keyspaces.refusalOf(read.key, 0, read.keyBytes)
+    const refusal = shared.keyspaces.refusalOf(read.key, 0, read.keyBytes, epoch)
     if (refusal !== undefined) {
       this.fail(read, refusal)
       return

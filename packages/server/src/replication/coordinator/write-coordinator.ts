@@ -303,10 +303,12 @@ export class WriteCoordinator implements WriteSink {
 
   /**
    * Sends the same cell to the current replicas, under the same stamp, because they have changed.
+   * @param epoch `KeyspaceRules.epoch` before the change.
    */
-  replan(write: WriteOperation): void {
+  replan(write: WriteOperation, epoch?: number): void {
     const { operations, counters, keyspaces } = this.shared
-    const refusal = keyspaces.refusalOf(cellKey(write.cell, write.cellAt))
+    const key = cellKey(write.cell, write.cellAt)
+    const refusal = keyspaces.refusalOf(key, 0, key.length, epoch)
     if (refusal !== undefined) {
       write.isSpread ||= write.core.mayBeApplied()
       this.giveUp(write, refusal)

@@ -291,7 +291,7 @@ export class TransactionCoordinator {
   /** @returns whether the whole batch is done. False: another change came between. */
   private async attempt(batch: Batch<Job>, attempts: number): Promise<boolean> {
     const isLocalRead = attempts === 0 && this.readsAtHand
-    const { headers } = this.serial
+    const { headers, keyspaces } = this.serial
     for (const { keys } of headers.inFlight > 0 ? batch.jobs : []) {
       for (const name of keys.keys()) {
         const backlog = headers.whenShort(name)
@@ -326,20 +326,22 @@ export class TransactionCoordinator {
       if (held !== undefined) await this.commits.giveUp(held)
       return true
     }
+    // The programs have checked their keyspaces by this node's map, which may have been old.
+    const hasSameKeyspaces = (): boolean => this.serial.keyspaces === keyspaces
     /**
      * Called before the commit, after which the transactions may have taken place. Prevents the
      * commit if a caller has already been told that its transaction failed.
      */
     const decide = (): boolean => {
       this.rejectLate(batch)
-      if (jobs.some(({ isOver }) => isOver)) return false
+      if (jobs.some(({ isOver }) => isOver) || !hasSameKeyspaces()) return false
       for (const job of jobs) job.mayBeDone = true
       return true
     }
     invariant(view.missing.size === 0, 'only runs that have found all their keys are committed')
     if (this.ports.tracing !== undefined) carrySpans(this.ports.tracing, jobs, view)
     const committed = await this.commits.commit(view, decide, endOf(batch), held)
-    if (committed === undefined) {
+    if (committed === undefined || (view.written.length === 0 && !hasSameKeyspaces())) {
       for (const job of jobs) job.mayBeDone = false
       return false
     }

@@ -302,9 +302,12 @@ export class TwoPhaseCommit {
   /** Writes a single key, for which one operation is enough. */
   private async replace({ key, changed, value, next }: SeenKey, deadlineMs: number) {
     invariant(next !== undefined, 'a written key has a new value')
+    const { keyspaces } = this.serial
     const isDone = await this.serial.run(
       key,
       (keyState) => {
+        // The round may have brought a new map. The transaction must then check its keys again.
+        if (this.serial.keyspaces !== keyspaces) return { result: false }
         const isSame =
           keyState.changed === changed && (keyState.value === undefined) === (value === undefined)
         return isSame ? { next, result: true } : { result: false }

@@ -7,12 +7,18 @@ import {
   DEFAULT_KEYSPACE,
   isKeyspaceKey,
   KEY_BYTES_MAX,
+  KEYSPACES_MAX,
   type Keyspace,
   keyspaceByName,
+  keyspaceId,
   keyspaceIdOfKey,
   keyspaceNumber,
   keyspacePrefix,
 } from '@cassiopeia/protocol'
+import { servesSince } from '../../replication/coordinator/keyspace-rules'
+
+/** No keyspace ever has this id, because creations are counted from 1. */
+const MISSING_ID = keyspaceId({ count: 0, number: KEYSPACES_MAX - 1 })
 
 export interface KeyspacePorts {
   /** Undefined until the cluster has formed. */
@@ -26,11 +32,13 @@ export interface KeyspacePorts {
  * bytes, and all code below the two protocols sees only whole keys, which begin with them.
  *
  * It is known by its id. Once it is dropped it refuses all keys, even if a new keyspace has taken
- * its name or number.
+ * its name or number, or it is restored under another name.
  */
 export class ClientKeyspace {
   /** The bytes with which its whole keys begin. Empty for keyspace 0. */
   readonly prefix: Buffer
+  /** That of the map in which the client has chosen it. */
+  private readonly epoch: number
   private checkedMap: ClusterMap | undefined
   private listed: Keyspace | undefined
 
@@ -40,6 +48,7 @@ export class ClientKeyspace {
     readonly name: string = DEFAULT_KEYSPACE,
   ) {
     this.prefix = keyspacePrefix(id)
+    this.epoch = id === 0 ? 0 : (ports.map()?.epoch ?? 0)
   }
 
   get number(): number {
@@ -61,7 +70,9 @@ export class ClientKeyspace {
     const map = this.ports.map()
     if (map !== this.checkedMap) {
       this.checkedMap = map
-      this.listed = this.others().find(({ id }) => id === this.id)
+      this.listed = this.others().find(
+        (each) => each.id === this.id && servesSince(each, this.epoch),
+      )
     }
     return this.listed
   }
@@ -94,10 +105,16 @@ export class ClientKeyspace {
     return new ClientKeyspace(this.ports, keyspaceByName(this.ports.map() ?? {}, name)?.id, name)
   }
 
+  /** Returns a stand-in for a keyspace that a client has asked for in vain. It refuses all keys. */
+  missing(name: string): ClientKeyspace {
+    return new ClientKeyspace(this.ports, MISSING_ID, name)
+  }
+
   /** @throws CassioError CASSIO_NO_KEYSPACE if the keyspace is dropped. */
   check(): void {
     if (!this.isDropped) return
-    const message = `the keyspace "${this.name}" was dropped; ${this.describeAll()}`
+    const what = this.id === MISSING_ID ? 'could not be selected' : 'was dropped'
+    const message = `the keyspace "${this.name}" ${what}; ${this.describeAll()}`
     throw new CassioError('CASSIO_NO_KEYSPACE', message)
   }
 

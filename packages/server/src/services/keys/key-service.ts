@@ -78,6 +78,8 @@ export interface TransactOptions<Reply> extends TransactionOptions<Reply> {
   /** See `Visit`. */
   readonly keyspaceId?: number
   readonly deadlineMs?: number
+  /** `KeyspaceRules.epoch` at the client's node, if that is another one. */
+  readonly epoch?: number | undefined
 }
 
 /** The result of a write. */
@@ -365,9 +367,12 @@ export class KeyService {
     deadlineMs?: number,
   ): Promise<WriteReceipt> {
     const bytes = cellBytes(key.length, value?.bytes.length ?? 0)
-    return this.withinBudget(bytes, deadlineMs, () =>
-      this.put(key, value, level, deadlineMs ?? this.deadlineMs()),
-    )
+    const { keyspaces } = this.owner.coordinator.shared
+    const { epoch } = keyspaces
+    return this.withinBudget(bytes, deadlineMs, () => {
+      if (keyspaces.epoch !== epoch) keyspaces.check(key, epoch)
+      return this.put(key, value, level, deadlineMs ?? this.deadlineMs())
+    })
   }
 
   /**
@@ -455,6 +460,7 @@ export class KeyService {
     checkSizes(key, bytes, kind, this.valueBytesMax)
     const timed = this.nextValues.toCommand(key, command)
     const operation = operationOf(key, timed, shared.keyspaces)
+    const { forwarded } = shared.keyspaces
     const serial = shared.serial!
     const runHere = ({ token, isRepeat }: SerialParams) =>
       (isRepeat === true
@@ -465,7 +471,7 @@ export class KeyService {
       isFar
         ? runFromOutside(
             serial,
-            { key, command: timed, token: serial.newToken() },
+            { key, command: timed, token: serial.newToken(), ...forwarded },
             { level, deadlineMs },
             runHere,
           )
@@ -533,17 +539,22 @@ export class KeyService {
     { deadlineMs = this.deadlineMs(), elsewhere, ...options }: TransactOptions<Reply> = {},
   ): Promise<Reply> {
     for (const key of known) this.check(key)
-    const { times } = this.owner.coordinator.shared
+    const { times, keyspaces } = this.owner.coordinator.shared
+    const { epoch = keyspaces.epoch } = options
     let last: TransactionKeys | undefined
     const program = (view: TransactionView): Reply => {
       const keys = new TransactionKeys(view, this.nextValues)
       last = keys
-      return operation(keys)
+      const reply = operation(keys)
+      if (keyspaces.epoch === epoch) return reply
+      for (const key of [...known, ...keys.changed.values()]) keyspaces.check(key, epoch)
+      return reply
     }
     const forward = (untilMs: number, keys: readonly Buffer[]) => {
       // The runs on this node so far were undone.
       last = undefined
-      return elsewhere?.(untilMs, keys)
+      // The other node would get the new epoch, and miss what has happened to the keyspaces.
+      return keyspaces.epoch === epoch ? elsewhere?.(untilMs, keys) : undefined
     }
     const changedBy = () => last?.changed.values() ?? []
     const run = () =>
@@ -647,7 +658,10 @@ export class KeyService {
   }
 
   private changeOf<Reply>(key: Buffer, operation: KeyOperation<Reply>): Task['run'] {
+    const { keyspaces } = this.owner.coordinator.shared
+    const { epoch } = keyspaces
     return (keyState, _, elements) => {
+      keyspaces.check(key, epoch)
       const found = foundWith(elements!, key, keyState)
       this.values.observe(valueBytesOf(found))
       const { next, reply } = operation(found)

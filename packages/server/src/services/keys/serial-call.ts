@@ -35,6 +35,8 @@ export interface SerialCallOptions {
   readonly isFirst: boolean
   readonly lines: LineEdits
   readonly keyspaces: KeyspaceRules
+  /** `KeyspaceRules.epoch` at the client's node, when the call began. */
+  readonly epoch: number
 }
 
 /**
@@ -48,7 +50,8 @@ export async function answerSerial(
   notDone: unknown,
   options: SerialCallOptions,
 ): Promise<SerialAnswer> {
-  const params = parseParams(notDone)
+  const parsed = parseParams(notDone)
+  const params = options.isFirst ? { ...parsed, ...options.keyspaces.forwarded } : parsed
   const { key, command } = params
   if (options.isReadOnly && options.isFirst && command.do !== 'get') throw readOnlyError()
   if (command.do === 'set') {
@@ -104,8 +107,8 @@ async function carryOut(
   { key, command, token, isRepeat = false }: SerialParams,
   options: SerialCallOptions,
 ): Promise<SerialAnswer> {
-  const { deadlineMs, keyspaces } = options
-  if (command.do === 'get') return findSerial(serial, key, deadlineMs)
+  const { deadlineMs, keyspaces, epoch } = options
+  if (command.do === 'get') return findSerial(serial, key, options)
   if (command.do === 'outcome') return findOutcome(serial, key, command.token, deadlineMs)
   const name = { tokens: [token], isRepeat }
   let answer: SerialAnswer
@@ -113,7 +116,7 @@ async function carryOut(
     const run: RunOnKey = (operation) => serial.run(key, operation, deadlineMs, name)
     answer = await options.lines.carryOut(key, command.edit, options, run)
   } else {
-    const operation = operationOf(key, withExpiry(key, command, options), keyspaces)
+    const operation = operationOf(key, withExpiry(key, command, options), keyspaces, epoch)
     // If a repeated operation has already been done, its own change may have made the condition
     // false.
     const isConditional =
@@ -132,9 +135,10 @@ async function carryOut(
 async function findSerial(
   serial: SerialService,
   key: Buffer,
-  deadlineMs: number,
+  { deadlineMs, keyspaces, epoch }: SerialCallOptions,
 ): Promise<SerialAnswer> {
   const keyState = await serial.read(key, deadlineMs)
+  keyspaces.check(key, epoch)
   return found(keyState, keyState.value !== undefined)
 }
 
@@ -270,6 +274,7 @@ export function operationOf(
   key: Buffer,
   command: KeyCommand,
   keyspaces: KeyspaceRules,
+  epoch: number = keyspaces.epoch,
 ): (keyState: KeyState, stamp: StampText) => Effect {
   if (!isKeyspaceKey(key)) return (keyState, stamp) => perform(command, keyState, stamp)
   const namesNone =
@@ -278,7 +283,7 @@ export function operationOf(
       : command.do !== 'count' || (command.ttlMs ?? command.expiryMs) === undefined
   return (keyState, stamp) => {
     // The keyspace may have been dropped while the operation waited, or this node's map was old.
-    keyspaces.check(key)
+    keyspaces.check(key, epoch)
     const effect = perform(command, keyState, stamp)
     const { next } = effect
     keyspaces.checkGrowth(key, next, keyState.value)

@@ -102,8 +102,12 @@ export class Exchange {
     this.checks.push(check)
   }
 
-  /** Repeats the checks if the permissions have changed since. @throws what a check throws. */
+  /**
+   * Checks that the keyspace is not dropped, and repeats the checks of `require` if the permissions
+   * have changed since. @throws what a check throws.
+   */
   checkAgain(): void {
+    this.keyspace.check()
     if (this.caller?.permissions === this.checked) return
     this.checked = this.login.permissions
     for (const check of this.checks) check()

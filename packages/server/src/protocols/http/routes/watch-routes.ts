@@ -167,7 +167,6 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
     const sleeper = new Sleeper(timers)
     const wake = () => sleeper.wake()
     for (;;) {
-      exchange.keyspace.check()
       // Meanwhile the events wait in the watcher, which shares them with other watchers.
       if (watcher.backlogBytes > 0) {
         await exchange.untilMemoryFor(Math.min(watcher.backlogBytes, BATCH_BYTES_MAX))

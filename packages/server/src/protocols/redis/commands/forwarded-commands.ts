@@ -1,4 +1,5 @@
 import { CassioError, ConsistencyLevel, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { epochIn } from '../../../replication/coordinator/keyspace-rules'
 import type { TransactionKeys } from '../../../services/keys/transaction-keys'
 import type { Caller } from '../command'
 import {
@@ -51,9 +52,10 @@ export async function runForwarded(
 
 async function execute(
   gateway: RespGateway,
-  { commands, watched, version, login: given, origin }: ForwardedCommands,
+  passed: ForwardedCommands,
   deadlineMs: number,
 ): Promise<ForwardedAnswer> {
+  const { commands, watched, version, login: given, origin } = passed
   const login = gateway.node.access.forwardedLogin(given)
   let lacksChannels = false
   const subscribersOf = (channel: Buffer): number => {
@@ -95,7 +97,8 @@ async function execute(
   try {
     // The client's node applies the rules for its level.
     const level = ConsistencyLevel.QUORUM
-    return await gateway.keyService.transact(program, known, { deadlineMs, level })
+    const epoch = epochIn(passed)
+    return await gateway.keyService.transact(program, known, { deadlineMs, level, epoch })
   } finally {
     reserve(0)
     hasEnded = true
