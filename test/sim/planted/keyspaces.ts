@@ -1,4 +1,5 @@
 import { Permissions } from '../../../packages/protocol/src'
+import { KeyspaceRules } from '../../../packages/server/src/replication/coordinator/keyspace-rules'
 import { BlockKeeper } from '../../../packages/server/src/services/keyspaces/block-keeper'
 import { type PlantedBug, replace } from './planted-bug'
 
@@ -28,6 +29,21 @@ export const KEYSPACE_BUGS: readonly PlantedBug[] = [
             const { open, blockSize } = this as unknown as { open: unknown[]; blockSize: number }
             const isOpen = open[Math.floor(partition / blockSize)] !== undefined
             return isOpen ? undefined : refusalOf.call(this, cell, at, partition)
+          },
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'a request in progress follows its keyspace to another name',
+    suites: ['packages/server/test/protocols/renamed-keyspace'],
+    tests: 'during requests',
+    plant: () =>
+      replace(
+        KeyspaceRules,
+        'refusalById',
+        (refusalById) =>
+          function (this: KeyspaceRules, id: number) {
+            return refusalById.call(this, id)
           },
       ),
   },

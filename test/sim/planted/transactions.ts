@@ -1,5 +1,6 @@
 import type { DraftedKeys } from '../../../packages/client/src/transactions/draft'
 import { GroupDraft } from '../../../packages/client/src/transactions/group-draft'
+import { RereadKeys } from '../../../packages/server/src/protocols/redis/blank-keys'
 import { ReadCoordinator } from '../../../packages/server/src/replication/coordinator/read-coordinator'
 import { ImmediateChanges } from '../../../packages/server/src/replication/paxos/immediate-changes'
 import { SoleReplica } from '../../../packages/server/src/replication/paxos/sole-replica'
@@ -13,6 +14,13 @@ const RULES = ['serializable']
 
 /** Bugs in what changes several keys at once. */
 export const TRANSACTION_BUGS: readonly PlantedBug[] = [
+  {
+    rig: 'tests',
+    name: 'a node keeps reading any number of watched keys that are missing',
+    suites: ['packages/server/test/protocols/redis/blank-keys'],
+    tests: 'many missing keys',
+    plant: () => replace(RereadKeys, 'count', () => () => {}),
+  },
   {
     name: 'keys that a transaction has only read are not looked at again',
     kind: 'transactions',

@@ -6,11 +6,14 @@
  * keys are read repeatedly, and two reads within half of that time show that no change lay between
  * them. The other half is for EXEC itself and for differences between clocks.
  *
+ * `RereadKeys` bounds these reads. A connection whose reads it has ended still has that half of the
+ * time for its EXEC, which answers null later.
+ *
  * Rejected: to write a tombstone at WATCH, which must remain a read; and to refuse every late EXEC,
  * because a slow client would never succeed.
  */
 import type { Timer, Timers } from '@cassiopeia/env'
-import { NO_STAMP } from '@cassiopeia/protocol'
+import { invariant, NO_STAMP } from '@cassiopeia/protocol'
 import { versionIn } from '../../services/keys/key-operation'
 
 export const BLANK_VERSION = versionIn({ value: undefined, changed: NO_STAMP })
@@ -20,8 +23,39 @@ const GAP_MS_MIN = 5_000
 /** A key is read this many times within the gap, so that some reads may fail. */
 const READS_PER_GAP = 4
 
+/** A node keeps reading at most this many keys. They cost three nodes about a third of a core. */
+export const REREAD_KEYS_MAX = 10_000
+
+/**
+ * Counts the keys that a node reads repeatedly. One connection may have half of them. The oldest
+ * watchers give way to new ones, because those that have been forgotten never send an EXEC. Pure.
+ */
+export class RereadKeys {
+  /** How many keys each watcher has, the oldest first. */
+  private readonly counts = new Map<BlankKeys, number>()
+  private total = 0
+
+  /** Call it before each round of reads. It closes the watchers that do not fit, even this one. */
+  count(watcher: BlankKeys, keys: number): void {
+    this.total += keys - (this.counts.get(watcher) ?? 0)
+    this.counts.set(watcher, keys)
+    if (keys > REREAD_KEYS_MAX / 2) watcher.close()
+    for (const oldest of this.counts.keys()) {
+      if (this.total <= REREAD_KEYS_MAX) break
+      oldest.close()
+    }
+    invariant(this.total <= REREAD_KEYS_MAX, 'a closed watcher is not counted')
+  }
+
+  forget(watcher: BlankKeys): void {
+    this.total -= this.counts.get(watcher) ?? 0
+    this.counts.delete(watcher)
+  }
+}
+
 export interface BlankKeyParts {
   readonly timers: Timers
+  readonly rereadKeys: RereadKeys
   readonly repairLagMs: number
   nowMs(): number
   versionOf(key: Buffer): Promise<string>
@@ -56,6 +90,7 @@ export class BlankKeys {
   close(): void {
     this.isClosed = true
     this.timer.cancel()
+    this.parts.rereadKeys.forget(this)
   }
 
   private isOverdue(name: string): boolean {
@@ -67,9 +102,12 @@ export class BlankKeys {
   }
 
   private async readAll(): Promise<void> {
+    this.parts.rereadKeys.count(this, this.readMs.size)
+    if (this.isClosed) return
     // A key whose read fails keeps its time, and is overdue unless a later read succeeds.
     await this.parts.forEach([...this.readMs.keys()], (name) => this.read(name)).catch(() => {})
-    if (!this.isClosed && !this.mayHaveChanged()) this.timer = this.planReads()
+    if (this.isClosed || this.mayHaveChanged()) this.close()
+    else this.timer = this.planReads()
   }
 
   private async read(name: string): Promise<void> {

@@ -1,5 +1,5 @@
 import type { ConsistencyCode } from '@cassiopeia/protocol'
-import { keyHash } from '@cassiopeia/protocol'
+import { invariant, keyHash } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { UpdateOptions } from '../../services/keys/key-service'
 import type { CommandArgument } from './arguments/command-arguments'
@@ -92,6 +92,11 @@ export interface CommandSpec {
   readonly forwardedAs?: (caller: Caller, args: readonly Buffer[]) => readonly Buffer[] | undefined
   /** Called between MULTI and EXEC. Returns the command that EXEC runs in place of this one. */
   readonly whenQueued?: (session: RespSession, args: readonly Buffer[]) => Command
+  /**
+   * Called before an error is answered, also if `run` was not reached. For commands on whose effect
+   * the client's next requests rely.
+   */
+  readonly onFailed?: (session: RespSession) => void
   /** For commands on one key: returns the command's effect as a function of the key's value. */
   readonly plan?: KeyPlan
   /**
@@ -118,7 +123,13 @@ export function planOn({ plan, keys }: CommandSpec, args: readonly Buffer[]): Ke
 
 /** A command, and the rule by which its requests wait for others. */
 export class Command {
-  constructor(readonly spec: CommandSpec) {}
+  constructor(readonly spec: CommandSpec) {
+    const { keysIn, alone, isTransaction, multiKey } = spec
+    if (keysIn === undefined) return
+    // `hashOf` and `Transaction` do not look for such keys.
+    invariant(alone === true || isTransaction === true, 'a command with movable keys waits for all')
+    invariant(multiKey !== undefined, 'a command with movable keys can be part of a transaction')
+  }
 
   /**
    * Returns the hash of the request's only key, or the constant that says for which requests it

@@ -196,6 +196,11 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.held ??= { messages: [], bytes: 0 }
   }
 
+  /** Drops the messages that `holdMessages` has kept, because the subscription has failed. */
+  dropHeldMessages(): void {
+    this.held = undefined
+  }
+
   /** Sends a published message. A client that is too far behind is disconnected instead. */
   deliver(message: Message): void {
     const { owner, out, gateway, held } = this

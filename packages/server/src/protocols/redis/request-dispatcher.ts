@@ -201,14 +201,19 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
         if (this.auth.checkBlocked !== undefined) this.auth.endCheckWith(reply)
         reply.then(
           (value) => writer.answerInTurns(number, value),
-          (error: Error) => this.onFailed(number, error),
+          (error: Error) => this.fail(number, found, error),
         )
       } else writer.answer(number, reply)
     } catch (error) {
       this.auth.checkBlocked = undefined
-      this.onFailed(number, error as Error)
+      this.fail(number, found, error as Error)
     }
     return true
+  }
+
+  private fail(number: number, { spec }: Command, error: Error): void {
+    spec.onFailed?.(this.session)
+    this.onFailed(number, error)
   }
 
   /** Counts a command of a user with limits. @throws CassioError CASSIO_OVERLOADED. */

@@ -21,6 +21,7 @@ import { WaitQueue } from '../../replication/coordinator/wait-queue'
 import type { KeyService } from '../../services/keys/key-service'
 import type { NodeContext } from '../../services/keys/node-context'
 import { RequestBudget } from '../../services/keys/request-budget'
+import { RereadKeys } from './blank-keys'
 import { CHAIN_BYTES_MAX } from './change-chains'
 import type { Command } from './command'
 import { FORWARDED_BYTES_MAX } from './forwarding'
@@ -110,6 +111,7 @@ export class RespGateway {
   readonly outputBudget: OutputBudget
   readonly lentMemory: LentMemory
   readonly waiters: KeyWaiters
+  readonly rereadKeys = new RereadKeys()
   readonly knownReplies: KnownReplies
   readonly settings = new Settings()
   readonly scripts: ScriptCache

@@ -44,13 +44,26 @@ export class SessionLogin {
   }
 
   /**
-   * Logs the client in. If that fails, it keeps the login that it has.
+   * Logs the client in. After wrong credentials it keeps the login that it has, as in Redis. After
+   * any other failure it has none: its next requests may be on their way, meant for the new user.
    * @returns a promise if the password has to be hashed.
    * @throws as `passwordLogin`; CassioError CASSIO_OVERLOADED for a limit of the user.
    */
   logIn(user: string, password: Buffer): Promise<void> | undefined {
-    const login = passwordLogin(this.access, this.origin, user, password)
-    if (!(login instanceof Promise)) return void this.replace(login)
+    const fail = (error: unknown): never => {
+      if (this.isAuthorized && !(error instanceof ReplyError)) this.replace(undefined)
+      throw error
+    }
+    try {
+      const login = passwordLogin(this.access, this.origin, user, password)
+      if (!(login instanceof Promise)) return void this.replace(login)
+      return this.replaceLater(login, fail)
+    } catch (error) {
+      return fail(error)
+    }
+  }
+
+  private replaceLater(login: Promise<Login>, fail: (error: unknown) => never): Promise<void> {
     this.isPending = true
     return login
       .then(
@@ -60,6 +73,7 @@ export class SessionLogin {
           throw error
         },
       )
+      .catch(fail)
       .finally(() => {
         this.isPending = false
       })

@@ -1,4 +1,5 @@
 import type { ClientAccount } from '../../base/transport/client-budget'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { BlankKeys } from './blank-keys'
 
 /** A watched key takes this much memory besides its name: its version, and its entry in the map. */
@@ -8,7 +9,12 @@ const KEY_BYTES = 192
 export class WatchedKeys {
   /** The version that each key had at WATCH, by the key's bytes as a latin1 string. */
   readonly versions = new Map<string, string>()
-  /** Whether a WATCH was refused for lack of memory. The next EXEC must not run without it. */
+  /** The keyspaces of the keys, by their ids. */
+  readonly keyspaces = new Map<number, ClientKeyspace>()
+  /**
+   * Whether a WATCH has failed. The next EXEC must not run without it: in Redis it cannot fail, so
+   * programs do not wait for its answer. A later WATCH is too late for what they have read since.
+   */
   isIncomplete = false
   /** Set once a key without a value or a tombstone is watched. */
   blank: BlankKeys | undefined
@@ -22,7 +28,6 @@ export class WatchedKeys {
    */
   reserve(keys: readonly Buffer[]): void {
     const bytes = keys.reduce((sum, { length }) => sum + length + KEY_BYTES, 0)
-    this.isIncomplete ||= !this.account.fits(bytes)
     this.account.take(bytes, 'watch fewer keys')
     this.bytes += bytes
   }

@@ -1,4 +1,5 @@
 import type { SimulatedCluster } from '../../../src'
+import { BLANK_VERSION, REREAD_KEYS_MAX } from '../../../src/protocols/redis/blank-keys'
 import { KeyService } from '../../../src/services/keys/key-service'
 import { connectClient, withCluster } from '../../node/support'
 import { partsOf } from '../../replication/transactions/internals'
@@ -73,5 +74,34 @@ test.each(['UNWATCH', 'QUIT'])('resp: WATCH of a missing key: %s ends its reads'
     const reads = jest.spyOn(KeyService.prototype, 'versionOf')
     await cluster.advance(10_000)
     expect(reads).not.toHaveBeenCalled()
+  })
+})
+
+test('resp: WATCH of many missing keys: the oldest and largest are not read again', async () => {
+  await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+    let reads = 0
+    jest.spyOn(KeyService.prototype, 'versionOf').mockImplementation(async () => {
+      reads += 1
+      return BLANK_VERSION
+    })
+    const watchMany = async (count: number) => {
+      const client = await RespClient.dial(cluster)
+      const keys = Array.from({ length: count }, (_, i) => `k${i}`)
+      expect(await cluster.run(client.ask('WATCH', ...keys))).toBe('OK')
+      return client
+    }
+    const half = REREAD_KEYS_MAX / 2
+    const oldest = await watch(cluster)
+    await watchMany(half)
+    await watchMany(half - 1)
+    const newest = await watch(cluster)
+    const largest = await watchMany(half + 1)
+    await cluster.advance(1_500)
+    reads = 0
+    await cluster.advance(5_000)
+    expect(reads).toBe(4 * REREAD_KEYS_MAX)
+    await exec(cluster, oldest, null)
+    await exec(cluster, largest, null)
+    await exec(cluster, newest, ['OK'])
   })
 })

@@ -119,6 +119,8 @@ function subscribing(
       // EXEC goes on after its client has left, whose subscriptions would then never end.
       if (session.closed) return null
       const isFirst = session.subscriptions === 0
+      const had = session.subscribed?.[kind]
+      const added = names.filter((each) => had?.has(each.toString('latin1')) !== true)
       const counts = channels.subscribe(session, kind, names)
       const replies = new MultipleReplies(names.map((each, i) => new Push([name, each, counts[i]])))
       // The subscription is confirmed when no message and no change can be missed any more.
@@ -129,6 +131,12 @@ function subscribing(
       if (isFirst) session.writer.holdMessages()
       return Promise.all([announced, isAboutKeys && keyspaceEvents.begin(aboutKeys)]).then(
         () => replies,
+        (error: unknown) => {
+          // The client must not be left with a subscription of which it knows nothing.
+          for (const each of added) channels.unsubscribe(session, kind, each.toString('latin1'))
+          session.writer.dropHeldMessages()
+          throw error
+        },
       )
     },
   }

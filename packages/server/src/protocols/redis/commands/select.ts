@@ -1,3 +1,4 @@
+import { KEYSPACES_MAX } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { argument } from '../arguments/command-arguments'
 import { Command, type CommandSpec } from '../command'
@@ -22,13 +23,15 @@ export const SELECT_COMMAND: CommandSpec = {
   summary: "Selects a keyspace by its number or its name. Redis' databases are keyspaces here.",
   run: (session, [word]) => {
     const { gateway } = session
-    if (gateway.node.epoch === 0 && /^[1-9]/.test(word!.toString('latin1', 0, 1))) {
-      // Some clients ignore the error, and would write to keyspace 0 once the node has joined.
-      session.quit()
-      throw gateway.node.notFormed()
+    try {
+      session.select(findKeyspace(gateway, word!))
+      return OK
+    } catch (error) {
+      // Some clients ignore the error, and would go on in a keyspace that they did not ask for.
+      if (gateway.node.epoch === 0) session.quit()
+      else if (isMissing(error, word!)) session.select(session.keyspace.missing(shown(word!)))
+      throw error
     }
-    session.select(findKeyspace(gateway, word!))
-    return OK
   },
   // The next commands get their whole keys when they are queued, so the keyspace is found now.
   whenQueued: ({ gateway, transaction }, [word]) => {
@@ -43,7 +46,8 @@ export const SELECT_COMMAND: CommandSpec = {
       })
     } catch (error) {
       // A mistyped keyspace ends the transaction. Redis reports all errors of SELECT at EXEC.
-      if ((error as ReplyError).code === 'CASSIO_NO_KEYSPACE') throw error
+      const { code } = error as ReplyError
+      if (code === 'CASSIO_NO_KEYSPACE' || gateway.node.epoch === 0) throw error
       return queued(() => {
         throw error
       })
@@ -52,14 +56,29 @@ export const SELECT_COMMAND: CommandSpec = {
 }
 
 /**
+ * Whether SELECT has failed only because a keyspace does not exist now. Other failures are those of
+ * a Redis with as many databases, after which programs expect to stay where they are.
+ */
+function isMissing(error: unknown, word: Buffer): boolean {
+  if ((error as ReplyError).code !== 'CASSIO_NO_KEYSPACE') return false
+  const number = Number(shown(word))
+  return !isNumber(word) || (number > 0 && number < KEYSPACES_MAX)
+}
+
+function isNumber(word: Buffer): boolean {
+  return /^-?\d+$/.test(shown(word))
+}
+
+/**
  * Returns the keyspace with a number or a name.
  * @throws ReplyError, with Redis' texts in a cluster that has never had a keyspace; CassioError
- *   CASSIO_NO_KEYSPACE.
+ *   CASSIO_NO_KEYSPACE, or CASSIO_UNAVAILABLE before the node has a map.
  */
 export function findKeyspace({ node }: RespGateway, word: Buffer): ClientKeyspace {
   const { keyspace } = node
+  if (node.epoch === 0 && shown(word) !== '0') throw node.notFormed()
   const hasKeyspaces = (node.coordinator.shared.view?.map.keyspacesCreated ?? 0) > 0
-  if (hasKeyspaces && !/^-?\d+$/.test(shown(word))) return keyspace.named(shown(word))
+  if (hasKeyspaces && !isNumber(word)) return keyspace.named(shown(word))
   const number = parseInteger(word)
   if (number < -INT_MAX - 1n || number > INT_MAX) {
     throw refusal(`value is out of range, value must between ${-INT_MAX - 1n} and ${INT_MAX}`)

@@ -45,6 +45,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
       }
       if (transaction.isAborted) throw aborted(' previous errors.')
       if (watched?.isIncomplete === true) throw aborted(' a WATCH that was refused.')
+      for (const keyspace of watched?.keyspaces.values() ?? []) keyspace.check()
       if (watched?.blank?.mayHaveChanged() === true) return NO_ARRAY
       return transaction.run(session, watched?.versions ?? NOTHING_WATCHED)
     },
@@ -77,6 +78,10 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
       await watch(session, keys)
       return OK
     },
+    onFailed: (session) => {
+      // Within MULTI it fails in Redis too, and the transaction goes on.
+      if (session.transaction === undefined) watchedBy(session).isIncomplete = true
+    },
   },
   {
     name: 'unwatch',
@@ -92,12 +97,18 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
   },
 ]
 
-async function watch(session: RespSession, keys: readonly Buffer[]): Promise<void> {
-  const { keyService, node, timers } = session.gateway
+function watchedBy(session: RespSession): WatchedKeys {
   session.watched ??= new WatchedKeys(session.account)
-  const { watched } = session
+  return session.watched
+}
+
+async function watch(session: RespSession, keys: readonly Buffer[]): Promise<void> {
+  const { keyService, node, timers, rereadKeys } = session.gateway
+  const { keyspace } = session
+  const watched = watchedBy(session)
   const fresh = keys.filter((key) => !watched.versions.has(key.toString('latin1')))
   watched.reserve(fresh)
+  if (!watched.keyspaces.has(keyspace.id)) watched.keyspaces.set(keyspace.id, keyspace)
   const versionOf = (key: Buffer) => keyService.versionOf(key, session.level)
   const beganMs = node.nowMs()
   const versions = await forEach(session, fresh, versionOf)
@@ -109,6 +120,7 @@ async function watch(session: RespSession, keys: readonly Buffer[]): Promise<voi
     if (versions[i] !== BLANK_VERSION) continue
     watched.blank ??= new BlankKeys({
       timers,
+      rereadKeys,
       repairLagMs: node.settings.repairLagMs,
       nowMs: () => node.nowMs(),
       versionOf,

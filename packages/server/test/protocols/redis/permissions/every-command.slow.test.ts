@@ -58,7 +58,7 @@ describe('resp permissions: every command', () => {
           const found = await askInAllWays(ryan, words)
           const refused = expect.stringMatching(NO_KEYS)
           const aborted = expect.stringMatching(/^EXECABORT/)
-          const expected = [refused, refused, refused, words[0] === 'watch' ? [] : aborted]
+          const expected = [refused, refused, refused, aborted]
           expect([words, ...found]).toEqual([words, ...expected])
           answers.push(found)
         }

@@ -1,0 +1,141 @@
+import type { KeyspaceEdit } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../src'
+import { AccessWorld } from '../cluster/access/support'
+import { connectClient, withCluster } from '../node/support'
+import { WireClient } from '../node/wire-client'
+import { type Internal, partsOf } from '../replication/transactions/internals'
+import { createKeyspaces } from './keyspace-support'
+import { Caller } from './redis/permissions/support'
+import { RespClient } from './redis/resp-client'
+
+const REFUSED = expect.stringContaining('CASSIO_NO_KEYSPACE')
+const OPTIONS = { seed: 1, node: { partitionBits: 10 } }
+
+/** Gives the name `shop` to a new keyspace, and restores the old one as `archive`. */
+async function replaceShop(cluster: SimulatedCluster, node = 0): Promise<void> {
+  const edits: KeyspaceEdit[] = [
+    { action: 'drop', name: 'shop' },
+    { action: 'create', name: 'shop' },
+    { action: 'undrop', name: 'shop', as: 'archive' },
+  ]
+  for (const edit of edits) await new AccessWorld(cluster).call('keyspaces', edit, undefined, node)
+}
+
+async function select(cluster: SimulatedCluster, name: string, node = 0): Promise<Caller> {
+  const caller = new Caller(await RespClient.dial(cluster, node), cluster)
+  await caller.expect([`SELECT ${name}`, 'OK'])
+  return caller
+}
+
+/** Sends the head of an HTTP request. */
+async function begin(cluster: SimulatedCluster, line: string, bodyBytes = 0, node = 0) {
+  const address = cluster.contactPoints[node]!
+  const wire = await WireClient.dial(cluster.simulation, address)
+  const headers = `Host: ${address}\r\nConnection: close\r\nContent-Length: ${bodyBytes}`
+  wire.write(Buffer.from(`${line} HTTP/1.1\r\n${headers}\r\n\r\n`))
+  return wire
+}
+
+function membershipOf(cluster: SimulatedCluster, node: number): Internal {
+  return (cluster.node(node) as Internal).membership
+}
+
+/** Keeps new maps from a node. @returns a function that gives it the latest, and no other. */
+function holdMaps(cluster: SimulatedCluster, node: number, from: number): () => void {
+  const membership = membershipOf(cluster, node)
+  membership.offer = () => {}
+  return () => {
+    delete membership.offer
+    membership.offer(cluster.node(from).context.view.map)
+  }
+}
+
+describe('renamed keyspace', () => {
+  test('renamed keyspace: clients that chose it by its former name: none reaches it', async () => {
+    await withCluster({ ...OPTIONS, nodes: 1 }, async (cluster) => {
+      await createKeyspaces(cluster, 'shop')
+      const [byName, byNumber] = [await select(cluster, 'shop'), await select(cluster, '1')]
+      await byName.expect(['SET k old', 'OK'])
+      const [queued, oneByOne] = [await select(cluster, 'shop'), await select(cluster, '0')]
+      await queued.pipeline(['MULTI', 'SET k new'])
+      await oneByOne.pipeline(['MULTI', 'SELECT shop', 'SET k new', 'SELECT 0', 'DBSIZE'])
+      const watcher = await select(cluster, 'shop')
+      await watcher.expect(['WATCH k', 'OK'])
+      const upload = await begin(cluster, 'PUT /v1/keys/k?keyspace=shop', 3)
+      await cluster.advance(10)
+      await replaceShop(cluster)
+
+      const lines = ['GET k', 'SET k new', 'MSET k new', 'APPEND k new', 'KEYS *', 'FLUSHDB']
+      lines.push("EVAL redis.call('del','k') 0")
+      for (const caller of [byName, byNumber]) {
+        expect(await caller.pipeline(lines)).toEqual(lines.map(() => REFUSED))
+      }
+      expect(await queued.ask('EXEC')).toEqual(REFUSED)
+      expect(String(await oneByOne.ask('EXEC'))).toEqual(REFUSED)
+      const guarded = await watcher.pipeline(['SELECT shop', 'MULTI', 'SET k new', 'EXEC'])
+      expect(guarded.at(-1)).toEqual(REFUSED)
+      upload.write(Buffer.from('new'))
+      await upload.untilClosed()
+      expect(upload.text).toEqual(REFUSED)
+
+      await byName.expect(['SELECT shop', 'OK'], ['GET k', null], ['SET k new', 'OK'])
+      await byNumber.expect(['SELECT 1', 'OK'], ['GET k', 'old'], ['APPEND k er', 5])
+    })
+  })
+
+  test('renamed keyspace: a node learns of it during requests: none of them succeeds', async () => {
+    await withCluster({ ...OPTIONS, nodes: 3 }, async (cluster) => {
+      await createKeyspaces(cluster, 'shop')
+      const isLeader = (node: number) => membershipOf(cluster, node).changes.authority.isLeader
+      const [late, other] = [0, 1, 2].filter((node) => !isLeader(node)) as [number, number]
+      const lines = [
+        ...['GET read', 'SET plain new', 'INCR counter', 'RPUSH contended new', 'LPOP list'],
+        ...['RENAME from to', "EVAL redis.call('del',KEYS[1]) 1 single", 'FLUSHDB', 'KEYS *'],
+        "EVAL return(redis.call('get',KEYS[1])) 1 read",
+      ]
+      const callers: Caller[] = []
+      for (const _ of lines) callers.push(await select(cluster, 'shop', late))
+      await callers[0]!.pipeline(['MSET read old from old single old', 'RPUSH list old'])
+      const sdk = await connectClient(cluster, { contactPoints: [cluster.contactPoints[late]!] })
+      for (const node of [0, 1, 2])
+        if (node !== late) cluster.simulation.cut('client', `node-${node}`)
+      const shop = sdk.keyspace('shop')
+      await cluster.run(shop.get('read'))
+      const { context } = cluster.node(late)
+      const contended = context.keyspace.named('shop').wholeKey(Buffer.from('contended'))
+      const release = holdMaps(cluster, late, other)
+      const watch = await begin(cluster, 'GET /v1/watch?keyspace=shop&values=present', 0, late)
+      await cluster.advance(500)
+      await replaceShop(cluster, other)
+
+      partsOf(cluster, late).serial.noteContended(contended)
+      const answers = callers.map(({ client }, i) => client.ask(...lines[i]!.split(' ')))
+      const post = await begin(cluster, 'POST /v1/counters/http?keyspace=shop', 0, late)
+      // Each node leads some of these keys.
+      const calls = Array.from({ length: 12 }, (_, i) => shop.increment(`sdk-${i}`))
+      const settled = Promise.allSettled([...calls, shop.transaction((keys) => keys.set('tx', 1))])
+      await cluster.advance(20)
+      release()
+      const texts = (await cluster.run(Promise.all(answers))).map(String)
+      const failed = expect.stringMatching(/CASSIO_/)
+      expect(texts.map((text, i) => [lines[i], text])).toEqual(lines.map((line) => [line, failed]))
+      await cluster.run(settled)
+      await post.untilClosed()
+      expect(post.text).toEqual(failed)
+      await watch.untilClosed()
+      expect(watch.text).toEqual(REFUSED)
+
+      // The late node's own replica has taken the plain write, whose outcome is reported as unknown.
+      expect(texts[1]).toMatch(/it may have been applied/)
+      const archive = await select(cluster, 'archive', other)
+      const keys = (await archive.ask('KEYS *')) as string[]
+      expect(keys.filter((key) => key !== 'plain').sort()).toEqual([
+        'from',
+        'list',
+        'read',
+        'single',
+      ])
+      await cluster.run(sdk.disconnect())
+    })
+  })
+})
