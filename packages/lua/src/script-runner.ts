@@ -1,5 +1,11 @@
 import { readLuaBinary } from '@cassiopeia/env'
-import { formatDuration, ReplyError, type RespReply, sha1Of } from '@cassiopeia/protocol'
+import {
+  formatDuration,
+  NodeRefusal,
+  type ReplyError,
+  type RespReply,
+  sha1Of,
+} from '@cassiopeia/protocol'
 import { SCRIPT_BYTES_MAX } from './interpreter/byte-output'
 import { LuaError, type LuaLimits, ScriptStopped } from './interpreter/lua-machine'
 import { type WasmModule, WebAssembly } from './interpreter/wasm-host'
@@ -41,8 +47,8 @@ export class ScriptRunner {
   }
 
   /**
-   * @returns ReplyError if the script fails.
-   * @throws ReplyError if it takes too long.
+   * @returns ReplyError if the script fails; NodeRefusal if it lacks memory.
+   * @throws NodeRefusal if it takes too long, or if a call or its reply is too large.
    * @throws whatever `call` throws.
    */
   run(script: Script, call: ScriptCall): RespReply {
@@ -57,11 +63,11 @@ export class ScriptRunner {
     try {
       return use(state)
     } catch (error) {
-      if (error instanceof LuaError) throw new ReplyError(`ERR ${error.message}`)
+      if (error instanceof LuaError) throw new NodeRefusal(`ERR ${error.message}`)
       if (!(error instanceof ScriptStopped)) throw error
       const { instructionsMax, msMax } = this.limits
       const limit = `${instructionsMax} instructions or ${formatDuration(msMax)}`
-      throw new ReplyError(`ERR CASSIO_INVALID the script was stopped: it took more than ${limit}`)
+      throw new NodeRefusal(`ERR CASSIO_INVALID the script was stopped: it took more than ${limit}`)
     } finally {
       if (state.isReusable) this.state = state
     }

@@ -1,4 +1,4 @@
-import { ReplyError, type RespReply } from '@cassiopeia/protocol'
+import { NodeRefusal, ReplyError, type RespReply } from '@cassiopeia/protocol'
 import { LuaType } from './interpreter/lua-heap'
 import { type Library, type LuaLimits, LuaMachine } from './interpreter/lua-machine'
 import { pushReply, REPLY_NAMES, readFailure, readReply } from './interpreter/lua-values'
@@ -107,7 +107,7 @@ export class ScriptState {
 
   /**
    * Runs a script.
-   * @throws ReplyError if the result cannot be converted.
+   * @throws NodeRefusal if the result cannot be converted.
    * @throws whatever `call` throws. After any other error the state is unusable.
    */
   run(script: Script, call: ScriptCall): RespReply {
@@ -127,7 +127,11 @@ export class ScriptState {
     lua.throwFault()
     const [result, names] = [lua.at(-1), lua.at(NAMES)]
     if (isDone) return readReply(lua.heap, result, names, this.host.version)
-    return new ReplyError(readFailure(lua.heap, result, names, script.sha1))
+    const failure = readFailure(lua.heap, result, names, script.sha1)
+    // Lua's errors have only a text.
+    return failure.includes('not enough memory')
+      ? new NodeRefusal(failure)
+      : new ReplyError(failure)
   }
 
   /**

@@ -123,9 +123,8 @@ describe('scripts: libraries', () => {
     }
     const long = "local text, all = string.rep('x', 2 ^ 20), {} for i = 1, 100 do all[i] = text end"
     const longer = "(text:gsub('x', function() return text end))"
-    for (const large of ["redis.pcall('rpush', unpack(all))", longer]) {
-      expect(textOf(run(`${long} return ${large}`))).toMatch(/^ERR .*not enough memory/)
-    }
+    expect(textOf(run(`${long} return ${longer}`))).toMatch(/^ERR .*not enough memory/)
+    expect(() => run(`${long} redis.pcall('rpush', unpack(all))`)).toThrow('ERR not enough memory')
     expect(run('return 5')).toBe(5)
   })
 

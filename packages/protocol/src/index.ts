@@ -471,6 +471,7 @@ export {
   Encoded,
   MultipleReplies,
   NO_ARRAY,
+  NodeRefusal,
   Pairs,
   Push,
   ReplyError,

@@ -1,11 +1,13 @@
 import type { DraftedKeys } from '../../../packages/client/src/transactions/draft'
 import { GroupDraft } from '../../../packages/client/src/transactions/group-draft'
 import { RereadKeys } from '../../../packages/server/src/protocols/redis/blank-keys'
+import { CommandRunner } from '../../../packages/server/src/protocols/redis/multi-key-command'
 import { ReadCoordinator } from '../../../packages/server/src/replication/coordinator/read-coordinator'
 import { ImmediateChanges } from '../../../packages/server/src/replication/paxos/immediate-changes'
 import { SoleReplica } from '../../../packages/server/src/replication/paxos/sole-replica'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { KeyLocks } from '../../../packages/server/src/replication/transactions/key-locks'
+import { TransactionView } from '../../../packages/server/src/replication/transactions/transaction-view'
 import { TwoPhaseCommit } from '../../../packages/server/src/replication/transactions/two-phase-commit'
 import { Committer } from '../../../packages/storage/src/engine/write/committer'
 import { type PlantedBug, replace } from './planted-bug'
@@ -152,6 +154,40 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
           function (this: LocalReplica, ...[promise, , , , , sink]: unknown[]) {
             const lifting = this as unknown as { lifting(...given: unknown[]): unknown }
             return promise === undefined ? sink : lifting.lifting(promise, sink)
+          },
+      ),
+  },
+  {
+    // Seeds do not show it: their collections are too small to be stored in pages.
+    rig: 'tests',
+    name: 'all changes within batches have the same stamp',
+    suites: ['packages/server/test/replication/transactions/batch-stamps'],
+    plant: () =>
+      replace(
+        TransactionView,
+        'find',
+        (find) =>
+          function (this: TransactionView, key: Buffer) {
+            const found = find.call(this, key)
+            return this.isChanged(key) ? { value: found.value, changed: '' } : found
+          },
+      ),
+  },
+  {
+    // Seeds do not show it: their transactions reach no quota or limit.
+    rig: 'tests',
+    name: 'MULTI commits its other commands when the node has refused one',
+    suites: ['packages/server/test/protocols/redis/node-refusals'],
+    tests: 'nothing',
+    plant: () =>
+      replace(
+        CommandRunner,
+        'run',
+        (run) =>
+          function (this: CommandRunner, operation: unknown) {
+            const reply = run.call(this, operation)
+            this.refusal = undefined
+            return reply
           },
       ),
   },

@@ -5,6 +5,7 @@ import {
   formatNumber,
   formatScore,
   NO_ARRAY,
+  NodeRefusal,
   Pairs,
   ReplyError,
   type RespReply,
@@ -155,7 +156,7 @@ export function readArgument(lua: LuaMachine, index: number): Buffer | undefined
  * @param at The address of the result.
  * @param names The address of the first of `REPLY_NAMES`.
  * @param version 3 if the script has selected it. Then false does not become null.
- * @throws ReplyError if tables are nested too deeply, or if the reply is too large.
+ * @throws NodeRefusal if tables are nested too deeply, or if the reply is too large.
  */
 export function readReply(
   heap: LuaHeap,
@@ -213,7 +214,7 @@ class ReplyReader {
     const { heap, version } = this
     const type = heap.type(at)
     this.bytes += REPLY_VALUE_BYTES + (type === LuaType.string ? heap.length(at) : 0)
-    if (this.bytes > SCRIPT_BYTES_MAX) throw new ReplyError('ERR the reply is too large')
+    if (this.bytes > SCRIPT_BYTES_MAX) throw new NodeRefusal('ERR the reply is too large')
     if (type === LuaType.string) return heap.string(at)
     if (type === LuaType.number) return integerOf(heap.number(at))
     if (type === LuaType.boolean) {
@@ -221,7 +222,7 @@ class ReplyReader {
       return heap.boolean(at) ? 1 : null
     }
     if (type !== LuaType.table) return null
-    if (this.depth > DEPTH_MAX) throw new ReplyError('ERR reached lua stack limit')
+    if (this.depth > DEPTH_MAX) throw new NodeRefusal('ERR reached lua stack limit')
     this.depth += 1
     const reply = this.readTable(at)
     this.depth -= 1

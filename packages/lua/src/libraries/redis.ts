@@ -1,4 +1,4 @@
-import { ReplyError, type RespReply, sha1Of } from '@cassiopeia/protocol'
+import { NodeRefusal, ReplyError, type RespReply, sha1Of } from '@cassiopeia/protocol'
 import { SCRIPT_BYTES_MAX } from '../interpreter/byte-output'
 import { LuaType } from '../interpreter/lua-heap'
 import {
@@ -108,7 +108,7 @@ function readWords(lua: LuaMachine): Buffer[] | ReplyError {
   for (let index = 1; index <= top; index += 1) {
     const word = readArgument(lua, index)
     bytes += word?.length ?? 0
-    if (bytes > SCRIPT_BYTES_MAX) return new ReplyError('ERR not enough memory')
+    if (bytes > SCRIPT_BYTES_MAX) throw new NodeRefusal('ERR not enough memory')
     if (word === undefined) {
       return new ReplyError('ERR Lua redis lib command arguments must be strings or integers')
     }

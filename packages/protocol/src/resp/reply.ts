@@ -40,6 +40,12 @@ export class ReplyError extends Error {
   }
 }
 
+/**
+ * An error that is due to a limit of the node, so Redis would have carried the command out. It
+ * undoes the whole transaction or script.
+ */
+export class NodeRefusal extends ReplyError {}
+
 /** A floating-point number, such as a score. RESP2 sends it as text. */
 export class Double {
   constructor(readonly value: number) {}

@@ -123,7 +123,7 @@ export class ChangeChains {
     }
     const forwarder = (deadlineMs: number) => {
       const commands = links.map(({ spec, args }) => wordsOf(session, spec, args))
-      return forward(session, commands, [], deadlineMs, [key]) as
+      return forward(session, { commands }, deadlineMs, [key]) as
         | Promise<readonly Reply[]>
         | undefined
     }

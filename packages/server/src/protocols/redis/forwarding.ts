@@ -25,6 +25,11 @@ export interface ForwardedCommands {
   readonly commands: readonly Words[]
   /** The watched keys, each with the version that it had at WATCH. */
   readonly watched: readonly (readonly [Buffer, string])[]
+  /**
+   * Whether the commands are those of MULTI, so that none may take effect if the node refuses one.
+   * Nodes of earlier releases neither send nor read this.
+   */
+  readonly isTransaction?: boolean | undefined
   readonly version: 2 | 3
   /**
    * The commands have been checked. The other node checks the calls that scripts make against this
@@ -62,16 +67,19 @@ const CHANNELS_MAX = 256
 const PUBLISHES = /publish/i
 const ERROR_MARK = 45
 
+interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
+  /** Undefined for a command that cannot be passed on. */
+  readonly commands: readonly (Words | undefined)[]
+}
+
 /**
  * Lets another node execute commands.
- * @param commands Undefined for a command that cannot be passed on.
  * @returns undefined if this node should execute them itself. The promise resolves to the replies,
  *   or to undefined if a watched key has changed. It rejects as `OtherNodes.askMeetingNode` does.
  */
 export function forward(
   caller: Caller,
-  commands: readonly (Words | undefined)[],
-  watched: ForwardedCommands['watched'],
+  { commands, watched = [], isTransaction = false }: CommandsToForward,
   deadlineMs: number,
   keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
@@ -84,7 +92,7 @@ export function forward(
   const { valueBytesMax } = gateway.node.settings
   const origin: Origin = { maxValueBytes: valueBytesMax, ...(channels && { channels }) }
   const { forwarded } = gateway.node.coordinator.shared.keyspaces
-  const withoutLogin: ForwardedCommands = { commands, watched, version, origin, ...forwarded }
+  const withoutLogin: ForwardedCommands = { commands, watched, isTransaction, version, origin, ...forwarded }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
   return gateway.others
     .askMeetingNode('resp', params, { keys, keyspaceId: keyspace?.id, level, deadlineMs }, bytes)
@@ -147,11 +155,13 @@ export type Forwarder = Elsewhere<Reply>
 
 export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Forwarder {
   return (deadlineMs, keys) =>
-    forward(caller, [wordsOf(caller, spec, args)], [], deadlineMs, keys)?.then((replies) => {
-      const reply = replies![0]
-      if (reply instanceof ReplyError) throw reply
-      return reply
-    })
+    forward(caller, { commands: [wordsOf(caller, spec, args)] }, deadlineMs, keys)?.then(
+      (replies) => {
+        const reply = replies![0]
+        if (reply instanceof ReplyError) throw reply
+        return reply
+      },
+    )
 }
 
 /**

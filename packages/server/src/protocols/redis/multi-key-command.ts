@@ -3,7 +3,8 @@ import { type Caller, type Command, type CommandSpec, planOn } from './command'
 import { forwarderFor } from './forwarding'
 import { parseInteger } from './protocol/integers'
 import { refusal } from './protocol/refusals'
-import type { Reply } from './protocol/reply'
+import type { Reply, ReplyError } from './protocol/reply'
+import { isCommandError, replyErrorOf } from './protocol/reply-errors'
 
 /**
  * A command's effect on several keys, which is applied atomically. Its arguments were parsed
@@ -25,6 +26,29 @@ export function operationOf(
   if (plan === undefined) return spec.multiKey?.(session, args)
   const operation = plan(args.slice(1), session.gateway.planContext, args[0]!)
   return (keys) => keys.update(args[0]!, operation)
+}
+
+/** Runs the commands of one transaction, and notices if the node refuses one of them. */
+export class CommandRunner {
+  /** The first error that is not a command's own. The transaction must be undone then. */
+  refusal: ReplyError | undefined
+
+  constructor(private readonly keys: AtomicKeys) {}
+
+  /**
+   * Call it for the other commands after a refusal too. The refusal may be due to a wrong guess of
+   * an element, and the guesses of all commands are then checked in one round trip.
+   * @returns the command's reply, or its error. A command that fails changes nothing.
+   */
+  run<Result>(operation: (keys: AtomicKeys) => Result): Result | ReplyError {
+    try {
+      return this.keys.attempt(() => operation(this.keys))
+    } catch (error) {
+      const reply = replyErrorOf(error as Error)
+      if (!isCommandError(error)) this.refusal ??= reply
+      return reply
+    }
+  }
 }
 
 /** Defines a command that changes several keys atomically. */

@@ -2,15 +2,15 @@ import { CassioError, invariant, type Permissions } from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
-import type { AtomicKeys, TransactionKeys } from '../../services/keys/transaction-keys'
+import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
 import type { Command } from './command'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
-import { keysOf, type MultiKeyOperation, operationOf } from './multi-key-command'
+import { CommandRunner, keysOf, type MultiKeyOperation, operationOf } from './multi-key-command'
 import { ownRefusal, refusal } from './protocol/refusals'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
-import { replyErrorOf, unrepeatable } from './protocol/reply-errors'
+import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
 import { TurnLimit } from './turn-limit'
 
@@ -110,6 +110,8 @@ export class Transaction {
    * all commands run one by one.
    *
    * @returns their replies, or NO_ARRAY if a watched key has changed.
+   * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
+   *   has changed then.
    */
   run(session: RespSession, watched: Watched): Promise<Reply> {
     const { gateway } = session
@@ -185,14 +187,17 @@ export class Transaction {
       if (same.includes(false)) return undefined
       let left = session.gateway.node.settings.outputBytesMax - session.outputBytes
       const turn = new TurnLimit(session.gateway)
-      return operations.map((operation) => {
+      const runner = new CommandRunner(keys)
+      const replies = operations.map((operation) => {
         turn.check()
-        const reply = replyTo(operation, keys)
+        const reply = typeof operation === 'function' ? runner.run(operation) : operation
         left -= bytesIn(reply)
         if (left > 0) return reply
         const message = 'the answers would be too large; split the transaction'
         throw new CassioError('CASSIO_OVERLOADED', message)
       })
+      if (runner.refusal !== undefined) throw abortedBy(runner.refusal)
+      return replies
     }
     const replies = await session.gateway.keyService.transact(operation, known, {
       elsewhere: forwarder,
@@ -241,7 +246,7 @@ function forwardAll(
   const versions = [...watched].map(
     ([name, before]) => [Buffer.from(name, 'latin1'), before] as const,
   )
-  return forward(session, commands, versions, deadlineMs, keys)
+  return forward(session, { commands, watched: versions, isTransaction: true }, deadlineMs, keys)
 }
 
 function isAboutKeys({ spec }: Command): boolean {
@@ -254,18 +259,10 @@ function canBeAtomic({ command }: Queued): boolean {
   return plan !== undefined || multiKey !== undefined || (!isAboutKeys(command) && alone !== true)
 }
 
-function replyTo(operation: MultiKeyOperation | ReplyError | undefined, keys: AtomicKeys): Reply {
-  if (typeof operation !== 'function') return operation
-  try {
-    return keys.attempt(() => operation(keys))
-  } catch (error) {
-    return partError(error)
-  }
-}
-
 /**
  * Parses the arguments of a command. If they are wrong, the error becomes this command's reply, and
  * the others still run.
+ * @throws ReplyError EXECABORT if they exceed a limit of the node.
  */
 function parseOperation(
   command: Command,
@@ -275,7 +272,8 @@ function parseOperation(
   try {
     return operationOf(command, session, args)!
   } catch (error) {
-    return partError(error)
+    if (isCommandError(error)) return error
+    throw abortedBy(replyErrorOf(error as Error))
   }
 }
 
@@ -324,6 +322,10 @@ function partError(error: unknown): ReplyError {
 
 export function aborted(why: string): ReplyError {
   return new ReplyError(`EXECABORT Transaction discarded because of${why}`)
+}
+
+function abortedBy({ message, code }: ReplyError): ReplyError {
+  return new ReplyError(aborted(`: ${message}`).message, code)
 }
 
 export const notInMulti = (command: string) => refusal(`${command} inside MULTI is not allowed`)

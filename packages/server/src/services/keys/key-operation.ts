@@ -34,6 +34,16 @@ export type KeyOperation<Reply> = (found: FoundValue | undefined) => {
   /** Null: the key is deleted. */
   readonly next?: StoredValue | null
   readonly reply: Reply
+  /** See `despiteQuota`. */
+  readonly ignoresQuota?: boolean
+}
+
+/**
+ * Lets an operation make its value larger in a keyspace that is above its quota. That is for
+ * operations that bring no new data, and without which a client could not remove or keep any.
+ */
+export function despiteQuota<Reply>(operation: KeyOperation<Reply>): KeyOperation<Reply> {
+  return (found) => ({ ...operation(found), ignoresQuota: true })
 }
 
 /** A text that changes whenever the value does, including when it expires. */

@@ -664,9 +664,10 @@ export class KeyService {
       keyspaces.check(key, epoch)
       const found = foundWith(elements!, key, keyState)
       this.values.observe(valueBytesOf(found))
-      const { next, reply } = operation(found)
+      const { next, reply, ignoresQuota } = operation(found)
       if (next === undefined) return { result: reply }
-      return { next: next && this.nextValues.toStored(key, next, found, elements!), result: reply }
+      const stored = next && this.nextValues.toStored(key, next, found, elements!, ignoresQuota)
+      return { next: stored, result: reply }
     }
   }
 

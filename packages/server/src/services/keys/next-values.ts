@@ -58,11 +58,17 @@ export class NextValues {
 
   /**
    * Returns the value that a key gets when a large collection is moved there.
+   * @param replaced The value that `to` has.
    * @throws CassioError CASSIO_QUOTA.
    */
-  toMoved(from: Buffer, to: Buffer, value: StoredValue): StoredValue {
+  toMoved(
+    from: Buffer,
+    to: Buffer,
+    value: StoredValue,
+    replaced: StoredValue | undefined,
+  ): StoredValue {
     // A collection that was built under a hidden key is new to users.
-    if (isOwnKey(from)) this.parts.keyspaces.checkGrowth(to, value, undefined)
+    if (isOwnKey(from)) this.parts.keyspaces.checkGrowth(to, value, replaced)
     return new HeaderValue(headerOf(value, from), this.parts.keyspaces.expiryOf(to, value.expiryMs))
   }
 
@@ -72,10 +78,11 @@ export class NextValues {
     given: StoredValue,
     found: FoundValue | undefined,
     elements: ElementSession,
+    ignoresQuota = false,
   ): StoredValue {
     this.parts.keyspaces.check(key)
     const next = this.withExpiry(key, given)
-    this.parts.keyspaces.checkGrowth(key, next, found)
+    if (!ignoresQuota) this.parts.keyspaces.checkGrowth(key, next, found)
     if (next.kind === HEADER_KIND) {
       const header = headerOf(next, key)
       const { generation } = header.fields

@@ -42,7 +42,7 @@ export interface AtomicKeys {
   /**
    * Moves a value to another key of the same keyspace. A header must not get there in any other
    * way: the generation's first cell must name that key from the same moment on, or its elements
-   * would be removed.
+   * would be removed. The quota applies only if `from` is a hidden key.
    * @param value The value that `from` has, or its next one. @throws as `update`.
    */
   move(from: Buffer, to: Buffer, value: StoredValue): void
@@ -117,9 +117,9 @@ export class TransactionKeys implements AtomicKeys {
     const name = nameOf(key)
     const elements = this.view.elements!
     const found = foundWith(elements, key, this.view.find(key, name))
-    const { next, reply } = operation(found)
+    const { next, reply, ignoresQuota } = operation(found)
     if (next !== undefined) {
-      this.change(key, next && this.values.toStored(key, next, found, elements), name)
+      this.change(key, next && this.values.toStored(key, next, found, elements, ignoresQuota), name)
     }
     return reply
   }
@@ -131,9 +131,9 @@ export class TransactionKeys implements AtomicKeys {
       if (value.kind === HEADER_KIND) {
         invariant(keyspaceIdOfKey(from) === keyspaceIdOfKey(to), 'a header stays in its keyspace')
         const header = headerOf(value, from)
-        this.change(to, this.values.toMoved(from, to, value))
+        this.change(to, this.values.toMoved(from, to, value, this.view.find(to).value))
         this.setOwner(header.fields.generation.firstCellKey, to)
-      } else this.update(to, () => ({ next: value, reply: undefined }))
+      } else this.update(to, () => ({ next: value, reply: undefined, ignoresQuota: true }))
       this.change(from, null)
     })
   }

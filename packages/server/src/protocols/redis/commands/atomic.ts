@@ -6,7 +6,7 @@ import { LongDouble } from '../data-types/long-double'
 import { keyCommand, textOf, textValue } from '../key-command'
 import { parseInteger } from '../protocol/integers'
 import { refusal } from '../protocol/refusals'
-import type { Reply } from '../protocol/reply'
+import { NodeRefusal, type Reply } from '../protocol/reply'
 
 const INTEGER_MAX = 2n ** 63n - 1n
 const INTEGER_MIN = -(2n ** 63n)
@@ -140,7 +140,7 @@ function setRange(offset: Buffer, value: Buffer, valueBytesMax: number): KeyOper
   if (from < 0) throw refusal('offset is out of range')
   const change = changingText((before) => {
     if (from + value.length > valueBytesMax) {
-      throw refusal('string exceeds maximum allowed size (proto-max-bulk-len)')
+      throw new NodeRefusal('ERR string exceeds maximum allowed size (proto-max-bulk-len)')
     }
     const bytes = Buffer.alloc(Math.max(before.length, from + value.length))
     before.copy(bytes)

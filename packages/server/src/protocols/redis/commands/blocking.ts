@@ -6,7 +6,11 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { INPUT_FREE_BYTES } from '../../../base/transport/input-budget'
-import type { FoundValue, KeyOperation } from '../../../services/keys/key-operation'
+import {
+  despiteQuota,
+  type FoundValue,
+  type KeyOperation,
+} from '../../../services/keys/key-operation'
 import { argument, KEY, many } from '../arguments/command-arguments'
 import { parseScore } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
@@ -240,7 +244,7 @@ async function takeFrom(
     return { ...effect, next: { ...effect.next, expiryMs } }
   }
   try {
-    await keyService.update(key, restoreWithExpiry, { level })
+    await keyService.update(key, despiteQuota(restoreWithExpiry), { level })
     waiters.wake(key)
   } catch (error) {
     const event = 'an element may be lost: its client has gone, and it could not be put back'

@@ -9,9 +9,8 @@ import {
   type Origin,
   PART_BYTES,
 } from '../forwarding'
-import { keysOf, type MultiKeyOperation, operationOf } from '../multi-key-command'
+import { CommandRunner, keysOf, type MultiKeyOperation, operationOf } from '../multi-key-command'
 import { encodeReply, ReplyError, type RespVersion } from '../protocol/reply'
-import { replyErrorOf } from '../protocol/reply-errors'
 import type { RespGateway } from '../resp-gateway'
 import { TurnLimit } from '../turn-limit'
 import { COMMANDS } from './.'
@@ -55,7 +54,7 @@ async function execute(
   passed: ForwardedCommands,
   deadlineMs: number,
 ): Promise<ForwardedAnswer> {
-  const { commands, watched, version, login: given, origin } = passed
+  const { commands, watched, isTransaction, version, login: given, origin } = passed
   const login = gateway.node.access.forwardedLogin(given)
   let lacksChannels = false
   const subscribersOf = (channel: Buffer): number => {
@@ -66,6 +65,8 @@ async function execute(
   const caller = origin === undefined ? here : { ...here, subscribersOf }
   const parts = commands.map((words) => parseCommand(caller, words))
   const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]
+  // A node of an earlier release does not say whether its commands are those of MULTI.
+  const isWhole = isTransaction ?? commands.length > 1
   let reservedBytes = 0
   let hasEnded = false
   const reserve = (bytes: number): void => {
@@ -79,14 +80,16 @@ async function execute(
     reserve(0)
     if (watched.some(([key, before]) => !keys.hasVersion(key, before))) return NOTHING_DONE
     const turn = new TurnLimit(gateway)
+    const runner = new CommandRunner(keys)
     let replyBytes = 0
     const replies = parts.map(({ operation }) => {
       turn.check()
-      const reply = replyOf(operation, keys, version)
+      const reply = replyOf(operation, runner, version)
       replyBytes += reply.length
       if (replyBytes > VALUE_BYTES_MAX) throw declined(TOO_LARGE)
       return reply
     })
+    if (isWhole && runner.refusal !== undefined) throw declined(runner.refusal.message)
     const answer = { replies, messages: keys.messages.splice(0), changed: [...keys.changedKeys] }
     if (lacksChannels) throw declined("a script publishes, and the node's channels are unknown")
     const bytes = sizeOf(answer)
@@ -112,17 +115,13 @@ function fits(gateway: RespGateway, bytes: number, origin: Origin | undefined): 
   return bytes <= SMALL_BYTES || gateway.forwardedAnswerBytes + bytes <= WAITING_BYTES_MAX
 }
 
-function replyOf(operation: MultiKeyOperation, keys: TransactionKeys, version: RespVersion) {
-  try {
-    const reply = keys.attempt(() => operation(keys))
-    return reply instanceof ReplyError ? errorOf(reply) : encodeReply(reply, version)
-  } catch (error) {
-    return errorOf(replyErrorOf(error as Error))
-  }
-}
-
-function errorOf({ message, code }: ReplyError) {
-  return [message, code] as const
+/** A command whose reply is too large to be encoded is undone, like any other that fails. */
+function replyOf(operation: MultiKeyOperation, runner: CommandRunner, version: RespVersion) {
+  const encoded = runner.run((keys) => {
+    const reply = operation(keys)
+    return reply instanceof ReplyError ? reply : encodeReply(reply, version)
+  })
+  return encoded instanceof ReplyError ? ([encoded.message, encoded.code] as const) : encoded
 }
 
 function sizeOf({ replies, messages, changed }: ForwardedAnswer): number {

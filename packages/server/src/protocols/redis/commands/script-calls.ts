@@ -10,8 +10,8 @@ import { seededUnit, type Unit } from '../data-types/picks'
 import { forwardedBytes } from '../forwarding'
 import type { PlanContext } from '../key-command'
 import { ownRefusal, refusal } from '../protocol/refusals'
-import { OK, type Reply, ReplyError, Status } from '../protocol/reply'
-import { replyErrorOf } from '../protocol/reply-errors'
+import { NodeRefusal, OK, type Reply, ReplyError, Status } from '../protocol/reply'
+import { isCommandError, replyErrorOf } from '../protocol/reply-errors'
 import { unpacked } from '../protocol/strings-reply'
 import { checkChannelSize } from '../pubsub/channels'
 import type { RespSession } from '../resp-session'
@@ -43,7 +43,7 @@ export type Answers = Map<string, Reply>
 const WITHIN = 'cannot be called from a script within a transaction'
 
 /** Stops a script, because it needs a reply that is not there yet. */
-class AnswerNeeded extends ReplyError {
+class AnswerNeeded extends NodeRefusal {
   constructor(
     readonly words: string,
     readonly spec: CommandSpec,
@@ -124,10 +124,10 @@ export function callsOn(
         return OK
       }
     } catch (error) {
-      return replyErrorOf(error as Error)
+      return caught(error)
     }
     if (LOOKING.has(name)) {
-      if (forwardedBytes(args) > LOOKING_BYTES_MAX) return tooLong(name)
+      if (forwardedBytes(args) > LOOKING_BYTES_MAX) throw tooLong(name)
       // Each call of RANDOMKEY has a reply of its own. For the other commands, equal calls share
       // one.
       if (name === 'randomkey') randomKeys += 1
@@ -143,7 +143,7 @@ export function callsOn(
       if (own !== undefined) return own(keys, session, args)
       return unpacked(runOn(keys, session, spec, args, unit))
     } catch (error) {
-      return replyErrorOf(error as Error)
+      return caught(error)
     }
   }
   if (login.permissions.isRoot) return call
@@ -159,6 +159,16 @@ export function callsOn(
     }
   }
   return Object.assign(call, { isAllowed })
+}
+
+/**
+ * Returns an error that the script may catch.
+ * @throws NodeRefusal for all others. That ends the script, even within `pcall`.
+ */
+function caught(error: unknown): ReplyError {
+  if (isCommandError(error)) return error
+  const { message, code } = replyErrorOf(error as Error)
+  throw new NodeRefusal(message, code)
 }
 
 /** Runs a command on keys. If it throws, it has changed nothing. */

@@ -26,12 +26,12 @@ import {
 } from '../data-types/stream-groups'
 import { formatId, ID_MIN, type StreamId } from '../data-types/stream-id'
 import type { StreamEntry } from '../data-types/stream-port'
-import { type KeyPlan, keyCommand } from '../key-command'
+import type { KeyPlan } from '../key-command'
 import { parseInteger } from '../protocol/integers'
 import { ownRefusal, refusal, shown, syntaxError, wrongUse } from '../protocol/refusals'
 import { NO_ARRAY, OK, type Reply, ReplyError } from '../protocol/reply'
 import { type KeySubcommand, keyFamily } from './key-family'
-import { changingStream, readingStream } from './stream-operations'
+import { changingStream, readingStream, streamCommand } from './stream-operations'
 
 const GROUP = argument('group')
 const CONSUMER = argument('consumer')
@@ -226,8 +226,7 @@ function command(
   args: NonNullable<CommandSpec['arguments']>,
   { summary, plan }: { readonly summary: string; readonly plan: KeyPlan },
 ): CommandSpec {
-  const spec = { name, arity, since, flags, arguments: args, summary, plan }
-  return keyCommand({ ...spec, group: 'stream' })
+  return streamCommand({ name, arity, since, flags, arguments: args, summary, plan })
 }
 
 function same(reply: Reply): Reply {

@@ -1,6 +1,10 @@
 import { type ConsistencyCode, HEADER_KIND, withoutKeyspace } from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../replication/transactions/forwarding'
-import type { FoundValue, KeyOperation } from '../../../services/keys/key-operation'
+import {
+  despiteQuota,
+  type FoundValue,
+  type KeyOperation,
+} from '../../../services/keys/key-operation'
 import { argument, block, KEY, many, optional, word } from '../arguments/command-arguments'
 import { parseIndex } from '../arguments/data-arguments'
 import {
@@ -307,13 +311,13 @@ function readGroupOperation(
       return entries.map(({ id, fields }) => [formatId(id), fields ?? NO_ARRAY])
     },
   )
-  return (found) => {
+  return despiteQuota((found) => {
     // While the client was waiting, the stream may have been replaced by another value.
     if (attempt > 0 && !isStream(found)) {
       throw new ReplyError('UNBLOCKED the stream key no longer exists')
     }
     return operation(found)
-  }
+  })
 }
 
 /**

@@ -15,11 +15,11 @@ import type { CommandSpec } from '../command'
 import { streamIn } from '../data-types/stored-stream'
 import * as stream from '../data-types/stream'
 import { compareIds, formatId, ID_MIN, type StreamId } from '../data-types/stream-id'
-import { type KeyPlan, keyCommand } from '../key-command'
+import type { KeyPlan } from '../key-command'
 import { parseInteger } from '../protocol/integers'
 import { refusal, syntaxError, wrongCount } from '../protocol/refusals'
 import { NO_ARRAY, OK, type Reply } from '../protocol/reply'
-import { changingStream, readingStream } from './stream-operations'
+import { changingStream, readingStream, streamCommand } from './stream-operations'
 
 export const STREAM_COMMANDS: readonly CommandSpec[] = [
   command(
@@ -112,8 +112,7 @@ function command(
   summary: string,
   plan: KeyPlan,
 ): CommandSpec {
-  const spec = { name, arity, flags, arguments: args, summary, plan }
-  return keyCommand({ ...spec, group: 'stream', since: '5.0.0' })
+  return streamCommand({ name, arity, since: '5.0.0', flags, arguments: args, summary, plan })
 }
 
 function same(reply: Reply): Reply {

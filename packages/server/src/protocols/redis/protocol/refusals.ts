@@ -1,4 +1,4 @@
-import { ReplyError } from './reply'
+import { NodeRefusal, ReplyError } from './reply'
 
 /** An error message repeats at most this many bytes of an argument. */
 const SHOWN_BYTES_MAX = 128
@@ -42,5 +42,5 @@ export const readOnlyNode = () =>
  * tell the difference.
  */
 export function ownRefusal(text: string): ReplyError {
-  return new ReplyError(`ERR CASSIO_INVALID ${text}`)
+  return new NodeRefusal(`ERR CASSIO_INVALID ${text}`)
 }

@@ -1,5 +1,5 @@
 import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
-import { ReplyError } from './reply'
+import { NodeRefusal, ReplyError } from './reply'
 
 /**
  * Redis clients decide by an error's first word what to do. Errors without a word here begin with
@@ -27,6 +27,15 @@ export function replyErrorOf(error: Error): ReplyError {
     return new ReplyError(`ERR ${code} ${message}; it may have been applied`, code)
   }
   return new ReplyError(`${WORDS[code] ?? 'ERR'} ${code} ${message}`, code)
+}
+
+/**
+ * Whether Redis would fail the command in the same way, as with WRONGTYPE. Only such an error lets
+ * a transaction go on, and only such an error can be caught by a script. Any other one, such as a
+ * quota, a limit or damage, undoes them, because no program that was written for Redis expects it.
+ */
+export function isCommandError(error: unknown): error is ReplyError {
+  return error instanceof ReplyError && !(error instanceof NodeRefusal)
 }
 
 /**

@@ -24,6 +24,7 @@ export {
   Encoded,
   MultipleReplies,
   NO_ARRAY,
+  NodeRefusal,
   Pairs,
   Push,
   ReplyError,
