@@ -22,8 +22,9 @@ import type { Holder, KeyRecord } from './records'
  * - If the session's agent is cut off, it gives up its lease by its own clock before any node may
  *   end the lease, and fails all such queries at that moment (`Sessions.onLoss`).
  * - In every other case the query keeps reading, and each read ends within 7 s. So the holder knows
- *   within 14 s (`blockingOnCluster`). The lock delay, 15 s by default, begins only in step 2,
- *   or when a change finds that the value has vanished. A delete through an agent has none.
+ *   within 14 s (`blockingOnCluster`). The lock delay, 15 s by default, begins whenever a key loses
+ *   its holder other than by a release. It keeps out all sessions but that holder, which may
+ *   acquire a deleted key again. Unlike in Consul, a delete has a delay too.
  *
  * A paused program learns nothing, so a resource that it uses should check the `LockIndex`.
  *
@@ -37,6 +38,7 @@ export interface KeyState {
   readonly stamp: string | undefined
   readonly record: KeyRecord | undefined
   readonly isHolderAlive: boolean
+  /** Whether a lock delay keeps out the session that wants to acquire the key. */
   readonly isDelayed: boolean
 }
 
@@ -54,7 +56,8 @@ export interface Effect {
   /** 'keep' writes the same value again, so that each new record comes with a new stamp. */
   readonly value: 'write' | 'keep' | 'delete'
   readonly record: Omit<KeyRecord, 'change'> | undefined
-  readonly delayMs?: number
+  /** The holder that loses the key without a release. Its lock delay begins. */
+  readonly ousted?: Holder | undefined
   /** Set if the effect only frees the key. The change is then decided anew. */
   readonly isReap?: true
 }
@@ -67,10 +70,10 @@ export const LockRule = {
     const { holder, lockIndex = 0 } = record ?? {}
     // Another client has deleted the value, or it has expired. A holder needs time to learn that.
     if (stamp === undefined && record !== undefined) {
-      return { value: 'delete', record: undefined, delayMs: holder?.lockDelayMs ?? 0, isReap: true }
+      return { value: 'delete', record: undefined, ousted: holder, isReap: true }
     }
     if (holder !== undefined && !isHolderAlive) {
-      const rest = { delayMs: holder.lockDelayMs, isReap: true } as const
+      const rest = { ousted: holder, isReap: true } as const
       if (holder.behavior === 'delete') return { value: 'delete', record: undefined, ...rest }
       return { value: 'keep', record: { flags: record!.flags, lockIndex }, ...rest }
     }
@@ -86,7 +89,7 @@ export const LockRule = {
       return { value: 'write', record: { flags: change.flags, lockIndex } }
     }
     if (change.ifStamp !== undefined && change.ifStamp !== (stamp ?? null)) return undefined
-    if (change.do === 'delete') return { value: 'delete', record: undefined }
+    if (change.do === 'delete') return { value: 'delete', record: undefined, ousted: holder }
     const next = { flags: change.flags, lockIndex, ...(holder && { holder }) }
     return { value: 'write', record: change.flags === '0' && lockIndex === 0 ? undefined : next }
   },

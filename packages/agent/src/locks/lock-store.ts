@@ -111,16 +111,19 @@ export class LockStore {
         }
       }
       const holder = record?.holder?.session
-      const [change, isHolderAlive, isDelayed] = await Promise.all([
+      const [change, isHolderAlive, delay] = await Promise.all([
         changeOf(t, wanted),
         holder !== undefined && t.get(sessionKey(holder)).then(Boolean),
-        wanted.do === 'acquire' && t.get(delayKey(key)).then(Boolean),
+        wanted.do === 'acquire' ? t.get(delayKey(key)) : undefined,
       ])
+      const isOwnDelay = wanted.do === 'acquire' && delay === wanted.session
+      const isDelayed = delay !== undefined && !isOwnDelay
       const effect = LockRule.decide({ stamp, record, isHolderAlive, isDelayed }, change)
       if (effect === undefined) return false
       const by = effect.isReap ? `${name}-reap` : name
       await apply(t, key, { entry, record }, effect, value, by)
       if (effect.isReap) return wanted.do === 'reap' || 'again'
+      if (isOwnDelay) t.del(delayKey(key))
       tried = { stamp }
       return true
     }
@@ -165,7 +168,7 @@ async function apply(
   t: Transaction,
   key: string,
   { entry, record: before }: { entry: Found['entry'] | undefined; record: Found['record'] },
-  { value: fate, record, delayMs }: Effect,
+  { value: fate, record, ousted }: Effect,
   value: unknown,
   change: string,
 ): Promise<void> {
@@ -176,7 +179,7 @@ async function apply(
   } else if (entry !== undefined) t.del(key)
   if (record !== undefined) t.set(recordKey(key), { ...record, change }, LASTING)
   else if (before !== undefined) t.del(recordKey(key))
-  if (delayMs) t.set(delayKey(key), true, { ttlMs: delayMs })
+  if (ousted?.lockDelayMs) t.set(delayKey(key), ousted.session, { ttlMs: ousted.lockDelayMs })
 
   const folder = key.slice(0, key.lastIndexOf('/') + 1)
   const id = key.slice(folder.length)

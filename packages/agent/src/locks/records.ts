@@ -51,7 +51,7 @@ export interface Holder extends EndTerms {
 
 export const sessionKey = (id: string): string => SESSIONS_PREFIX + id
 export const recordKey = (key: string): string => KEYS_PREFIX + key
-/** This key exists during the lock delay, and then expires. */
+/** This key names the former holder during the lock delay, and then expires. */
 export const delayKey = (key: string): string => `${LOCKS_PREFIX}delays/${key}`
 /** This key lists the sessions that hold a key FOLDER/SESSION, as in Consul's semaphores. */
 export const contendersKey = (folder: string): string => `${LOCKS_PREFIX}contenders/${folder}`

@@ -201,6 +201,30 @@ test.each(['_consul/keys/app/k', '_consul/', 'app/', ''])(
   },
 )
 
+test.each(['app/k', 'app/?recurse'])(
+  'consul: DELETE %s through an agent: only the holder acquires the key during the lock delay',
+  async (path) => {
+    await withCluster(ANY_SIZE, async (cluster) => {
+      const [h1, h2] = [await Host.start(cluster, 'h1'), await Host.start(cluster, 'h2')]
+      const [a, b] = [await h1.session(), await h2.session()]
+      const remove = async () => {
+        await cluster.advance(100)
+        expect((await h2.ask(`DELETE /v1/kv/${path}`)).json).toBe(true)
+      }
+      await h1.put(`acquire=${a}`)
+      await remove()
+      expect([await h2.put(`acquire=${b}`), await h1.put(`acquire=${a}`)]).toEqual([false, true])
+      // The holder knows of the delete by now, so the delay has ended.
+      expect([await h1.put(`release=${a}`), await h2.put(`acquire=${b}`)]).toEqual([true, true])
+      await remove()
+      await cluster.advance(14_000)
+      expect(await h1.put(`acquire=${a}`)).toBe(false)
+      await cluster.advance(1_000)
+      expect(await h1.put(`acquire=${a}`)).toBe(true)
+    })
+  },
+)
+
 test('consul: keys: CreateIndex stays, flags are kept, and a folder is deleted', async () => {
   await withCluster(THREE, async (cluster) => {
     const relay = { listen: { host: 'localhost', port: 8502 } }
