@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { inKeyspace } from '@cassiopeia/protocol'
+import { decodeSerialRecord, encodeSerialRecord, inKeyspace } from '@cassiopeia/protocol'
 import {
   decodeRecord,
   heartbeatKeyOf,
@@ -14,6 +14,9 @@ import {
 
 /** Keys and a record in hex, as the first version with leases wrote them. Never write it anew. */
 const FIXTURE = JSON.parse(readFileSync(join(__dirname, 'leases.json'), 'utf8'))
+
+/** SERIAL records with the marks of feature level 6. Never write it anew. */
+const OWNERS = JSON.parse(readFileSync(join(__dirname, 'lease-owners.json'), 'utf8'))
 
 describe('formats: leases', () => {
   test('formats: leases, version 1: the keys are the same', () => {
@@ -31,6 +34,15 @@ describe('formats: leases', () => {
   test('formats: leases, version 1: a record with a run in each state is read', () => {
     const runs = decodeRecord(Buffer.from(FIXTURE.record, 'hex'))
     expect(runs.map((run) => ({ ...run, keys: keysOf(run).map(String) }))).toEqual(FIXTURE.runs)
+  })
+
+  test('formats: leases, level 6: the owner and the precedence of a cell are the same', () => {
+    const done = [{ ...OWNERS.operation, result: Buffer.alloc(0) }]
+    for (const { marks, hex } of OWNERS.records) {
+      const record = { ...OWNERS.shared, ...marks, done }
+      expect(decodeSerialRecord(Buffer.from(hex, 'hex'))).toEqual(record)
+      expect(encodeSerialRecord(record).toString('hex')).toBe(hex)
+    }
   })
 
   test('formats: leases, a later version: refused by its number', () => {

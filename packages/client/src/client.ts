@@ -12,6 +12,7 @@ import {
   type LogLevelAnswer,
   type MembersAnswer,
   type NodeStatus,
+  type SerialCommand,
   type TouchResult,
 } from '@cassiopeia/protocol'
 import { ClientAccess } from './admin/access'
@@ -849,6 +850,8 @@ export class CassioClient {
         const target = node?.isReady ? node : undefined
         return caller.call(method, params, -1, options, { target, isOnce: true })
       },
+      serial: (key: Buffer, command: SerialCommand, options: CallOptions) =>
+        this.atomic.run(key, command, options),
       ending: session.ending,
       clientIn: (name: string, id?: number) => new CassioClient(new Sibling(this, name, id)),
       fileStore: (signal?: AbortSignal) => this.files.store(signal),

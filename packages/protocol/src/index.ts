@@ -314,6 +314,7 @@ export {
   wantsHiddenKeys,
 } from './cells/hidden-keys'
 export { keyHash } from './cells/key-hash'
+export { isLeased, type Ownership, ownerAfter } from './cells/key-owner'
 export { afterPrefix, isWithin, type KeyBounds, type KeySpan, spanOf } from './cells/key-span'
 export * from './cells/keyspace-keys'
 export { CellPacker, packedCellsFault, packedSize, unpackCells } from './cells/packed-cells'

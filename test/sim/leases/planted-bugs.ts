@@ -58,15 +58,17 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   },
   'a key without a value gets no tombstone': {
     plant: () =>
-      replace(FenceRules, 'end', (keyState, fence) =>
-        keyState.value === undefined ? { result: false } : end(keyState, fence),
+      replace(FenceRules, 'end', (keyState, ...more) =>
+        keyState.value === undefined ? { result: false } : end(keyState, ...more),
       ),
     foundBy: 'late write',
     plan: {},
   },
   'keys are deleted whatever their fence': {
     plant: () =>
-      replace(FenceRules, 'end', (keyState, fence) => end({ ...keyState, fence }, fence)),
+      replace(FenceRules, 'end', (keyState, fence, hasOwners) =>
+        end({ ...keyState, fence }, fence, hasOwners),
+      ),
     foundBy: "another writer's key deleted",
     plan: {},
   },

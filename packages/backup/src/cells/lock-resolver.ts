@@ -7,10 +7,9 @@ import {
   cellKind,
   cellSize,
   cellValue,
-  isDeletedRow,
   isTombstone,
   makeSerialCell,
-  NEVER,
+  ownerAfter,
   STAMP_BYTES,
   type StoredValue,
   serialStateOf,
@@ -75,12 +74,12 @@ export class LockResolver {
     const written = isCommitted ? outcome.writes.get(key.toString('latin1')) : undefined
     const old = valueUnderLock(cells, at)
     const value = written === undefined ? old : written
-    const wasDeleted = old === null || isDeletedRow(old)
     const stampAt = at + CELL_STAMP_AT
     const change = written !== undefined && {
       // Recovery would give the change a new stamp. That of the lock is above the old version, too.
       changed: stampText(cells, stampAt),
-      isFenceInherited: state.isFenceInherited || (wasDeleted && state.fence !== NEVER),
+      owner: ownerAfter(key, { ...state, value: old ?? undefined }, written),
+      precedence: undefined,
     }
     return makeSerialCell({
       key,

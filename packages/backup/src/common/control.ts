@@ -1,6 +1,6 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import type { FileStore } from '@cassiopeia/files'
-import type { ControlMethod } from '@cassiopeia/protocol'
+import type { ControlMethod, SerialAnswer, SerialCommand } from '@cassiopeia/protocol'
 
 /** The parts of a client that are not in the SDK's public types. */
 export interface Control {
@@ -16,6 +16,8 @@ export interface Control {
     options: CallOptions,
     address?: string,
   ): Promise<Result>
+  /** Runs an atomic operation on a key. `options` may have a `consistency`, as those of `set`. */
+  serial(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   /**
    * Returns a client with all methods for a keyspace, on the same connections.
    * @param id If given, its calls fail with CASSIO_NO_KEYSPACE once the name has another id.

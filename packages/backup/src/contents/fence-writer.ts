@@ -4,6 +4,7 @@ import {
   FeatureLevel,
   featureLevelOf,
   formatDuration,
+  type Moment,
   type PassTimeAnswer,
   parseStamp,
   type SerialParams,
@@ -101,10 +102,15 @@ export class FenceWriter {
     { timeoutMs, signal }: CallOptions = {},
   ): Promise<void> {
     this.checkMayRaise()
-    await this.passTime(timeOfToken(saved))
-    const command = { do: 'fence', fence: saved.fence.toString(16).padStart(16, '0') } as const
+    const command = { do: 'fence', fence: await this.tokenOf(saved) } as const
     const params: SerialParams = { key: Buffer.from(key), command, token: '' }
     await controlOf(this.client).call('serial', params, { timeoutMs, signal })
+  }
+
+  /** Returns a saved fence as commands have it, once the cluster's stamps have passed it. */
+  async tokenOf(saved: SavedFence): Promise<Moment> {
+    await this.passTime(timeOfToken(saved))
+    return saved.fence.toString(16).padStart(16, '0')
   }
 
   private checkMayRaise(): void {

@@ -29,7 +29,7 @@ import { hasPrefix, visitLiveCells } from './live-cells'
 import { formatPosition, lastKeyOf, offsetAfter, type Position, parsePosition } from './positions'
 import { orderOfFileCell, UploadJoin } from './saved-files'
 import { CellKey, collectionPart } from './saved-key'
-import { addSessions, LEASE_RECORDS } from './sessions'
+import { addSessions, LEASE_RECORDS, type Sessions } from './sessions'
 
 /**
  * Turns cells into what users have stored, in two passes.
@@ -42,8 +42,9 @@ import { addSessions, LEASE_RECORDS } from './sessions'
  * | cell | pass 1 | pass 2 |
  * | --- | --- | --- |
  * | a header | deferred by its generation | one more pass over the source finds all elements |
- * | a key with a fence | deferred by its key | left out if a lease's session has written it |
- * | a lease's record | its fences are kept | |
+ * | a key whose stored owner is a lease | left out | |
+ * | another key with a fence | deferred by its key | left out if its session lists it |
+ * | a lease's record | its sessions are kept | |
  * | a file's record, lists and copy | deferred by their upload | left out without a record |
  * | any other key of the cluster itself | left out | |
  *
@@ -65,8 +66,7 @@ export function readContents(
 class ContentsReader {
   private readonly after: Position | undefined
   private readonly deferred: CellSorter
-  /** The fences of all sessions of leases, in hexadecimal. */
-  private readonly sessions = new Set<string>()
+  private readonly sessions: Sessions = new Map()
   /** The size of all cells, and of the collections among them. They give the passes' shares. */
   private bytes = 0
   private elementBytes = 0
@@ -132,6 +132,8 @@ class ContentsReader {
     if (prefix !== undefined && !hasPrefix(cells, at, prefix)) return false
     if (isExpired(cells, at, nowMs)) {
       if (leftOut !== undefined) leftOut.expired += 1
+    } else if (isSerial(cells, at) && serialStateOf(cells, at).owner === 'lease') {
+      if (leftOut !== undefined) leftOut.leased += 1
     } else if (cellKind(cells, at) === HEADER_KIND) this.defer(orderOfHeader(cells, at), cells, at)
     else if (hasFence(cells, at)) this.defer(cellKey(cells, at), cells, at)
     else return true
@@ -175,7 +177,7 @@ class ContentsReader {
           if (file === undefined) continue
           if (keys.length > 0) yield* flush()
           files.push(file)
-        } else if (this.isLeased(cell)) continue
+        } else if (this.isListed(cell)) continue
         else if (cellKind(cell, 0) === HEADER_KIND) {
           yield* flush()
           yield* collectionPart(cell, placeOf(at), generations, this.scratch, this.sessions)
@@ -189,24 +191,20 @@ class ContentsReader {
     }
   }
 
-  /** See `FenceRules` in the server. */
-  private isLeased(cell: Buffer): boolean {
+  /** Whether a cell without a stored owner belongs to a lease: see `key-owner.ts`. */
+  private isListed(cell: Buffer): boolean {
+    if (!isSerial(cell, 0)) return false
     const { leftOut } = this.options
-    const isLeased = this.sessions.has(ownFenceOf(cell, 0) ?? NEVER)
-    if (isLeased && leftOut !== undefined) leftOut.leased += 1
-    return isLeased
+    const { fence, owner } = serialStateOf(cell, 0)
+    const keys = owner === undefined ? this.sessions.get(fence) : undefined
+    const isListed = keys?.has(cellKey(cell, 0).toString('latin1')) === true
+    if (isListed && leftOut !== undefined) leftOut.leased += 1
+    return isListed
   }
 }
 
 function hasFence(cells: Buffer, at: number): boolean {
   return isSerial(cells, at) && serialStateOf(cells, at).fence !== NEVER
-}
-
-/** Returns the fence with which a value was written, unless it has none or has inherited it. */
-function ownFenceOf(cells: Buffer, at: number): string | undefined {
-  if (!isSerial(cells, at)) return undefined
-  const { fence, isFenceInherited } = serialStateOf(cells, at)
-  return fence === NEVER || isFenceInherited === true ? undefined : fence
 }
 
 /** The hash keeps two keys apart whose headers name one generation, as after a loss of data. */

@@ -98,5 +98,5 @@ export async function* readKeys(
 }
 
 function hasInheritedFence(cells: Buffer, at: number): boolean {
-  return isSerial(cells, at) && serialStateOf(cells, at).isFenceInherited === true
+  return isSerial(cells, at) && serialStateOf(cells, at).owner === 'none'
 }

@@ -4,15 +4,21 @@ import { loadDecoders } from '../cells/decoders'
 import type { LockResolver } from '../cells/lock-resolver'
 import { hasPrefix, visitLiveCells } from './live-cells'
 
-/** The fences of the sessions of leases, in hexadecimal. */
-export type Sessions = ReadonlySet<string>
+/** The keys that each session of a lease lists, as latin1, by its fence in hexadecimal. */
+export type Sessions = Map<string, Set<string>>
 
 export const LEASE_RECORDS: Buffer = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
 
 /** Adds the sessions in a lease's record. */
-export function addSessions(sessions: Set<string>, record: Buffer): void {
+export function addSessions(sessions: Sessions, record: Buffer): void {
   try {
-    for (const { fence } of loadDecoders().leaseRecord(record)) sessions.add(fence)
+    const { leaseRecord, leaseKeys } = loadDecoders()
+    for (const session of leaseRecord(record)) {
+      // Two leases that were taken in the same millisecond may have the same fence.
+      const keys = sessions.get(session.fence) ?? new Set()
+      for (const key of leaseKeys(session)) keys.add(key.toString('latin1'))
+      sessions.set(session.fence, keys)
+    }
   } catch (error) {
     // No keeper can end such a lease either, so its keys stay. That must not stop a restore.
     if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
@@ -24,7 +30,7 @@ export async function readSessions(
   keyspaceId: number,
   locks: LockResolver,
 ): Promise<Sessions> {
-  const sessions = new Set<string>()
+  const sessions: Sessions = new Map()
   for await (const page of source.cells({ prefix: inKeyspace(keyspaceId, LEASE_RECORDS) })) {
     await visitLiveCells(page.cells, locks, (cells, at) => {
       if (hasPrefix(cells, at, LEASE_RECORDS)) addSessions(sessions, cellValue(cells, at))

@@ -18,6 +18,8 @@ export interface Changes {
     expired: number
     /** Keys that belonged to a lease. */
     leased: number
+    /** Keys that a lease holds in the cluster. They stay as they are. */
+    held: number
     /** Files whose content no longer exists. */
     files: number
     /** Collections that had lost elements when they were saved. Their keys stay as they are. */
@@ -27,7 +29,7 @@ export interface Changes {
 
 export function noChanges(): Changes {
   const none = (): Counts => ({ added: 0, changed: 0, deleted: 0, unchanged: 0 })
-  const leftOut = { expired: 0, leased: 0, files: 0, collections: [] }
+  const leftOut = { expired: 0, leased: 0, held: 0, files: 0, collections: [] }
   return { keys: none(), files: none(), users: none(), keyspaces: none(), bytes: 0, leftOut }
 }
 

@@ -153,8 +153,9 @@ export class ContentsWriter {
     this.inFlight.start(String(this.number), this.number, bytes, call)
   }
 
-  private count(what: 'keys' | 'files', change: Change, bytes: number): void {
-    this.changes[what][change] += 1
-    if (change !== 'unchanged') this.changes.bytes += bytes
+  private count(what: 'keys' | 'files', change: Change | 'held', bytes: number): void {
+    if (change === 'held') this.changes.leftOut.held += 1
+    else this.changes[what][change] += 1
+    if (change !== 'unchanged' && change !== 'held') this.changes.bytes += bytes
   }
 }

@@ -1,5 +1,11 @@
-import type { Entry, StoredValue, WriteOptions } from '@cassiopeia/client'
-import { abbreviate, CassioError, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
+import type { Entry, StoredValue, WriteOptions, WriteReceipt } from '@cassiopeia/client'
+import {
+  abbreviate,
+  CassioError,
+  type SerialCondition,
+  ValueKind,
+  valueBytesMax,
+} from '@cassiopeia/protocol'
 import type { CollectionPart, KeyFacts } from '../contents/contents'
 import { CollectionDigest } from '../copy/collection-digest'
 import { digestOfKey, readEntry, StagedWrite } from '../copy/collection-pages'
@@ -7,6 +13,12 @@ import type { Change, Mode } from './changes'
 import type { Destination } from './restored-keyspaces'
 import { isSqlDeletion, isSqlKey } from './sql-deletions'
 import type { Target } from './target'
+
+/** 'held': a lease holds the key in the cluster, so it stays as it is. */
+export type KeyOutcome = Change | 'held'
+
+/** A large collection is staged at most this often, if its key changes just before each commit. */
+const STAGINGS_MAX = 3
 
 interface Comparison {
   readonly change: Change
@@ -17,7 +29,7 @@ interface Comparison {
 /**
  * Restores single keys of one keyspace. A key that is as in the point is not written again, so it
  * keeps its stamp and wakes no watch. With `onlyMissing` the write itself has the condition: the
- * read before it only saves a round of Paxos.
+ * read before it only saves a round of Paxos. All other changes pass the `LeaseGuard`.
  */
 export class KeyRestorer {
   /** The options of a write without expiry. They keep a keyspace's time to live from applying. */
@@ -25,51 +37,107 @@ export class KeyRestorer {
 
   constructor(
     private readonly target: Target,
-    private readonly destination: Pick<Destination, 'client' | 'fences'>,
+    private readonly destination: Pick<Destination, 'client' | 'fences' | 'guard'>,
     private readonly mode: Mode,
   ) {
     this.plain = Object.freeze({ ...target.request, ...expiryOf(undefined) })
   }
 
   /** Makes one attempt, which may be repeated. */
-  async restore(saved: KeyFacts, value: StoredValue): Promise<Change> {
-    const { target, mode } = this
-    const { client, fences } = this.destination
-    const { key, expiresAtMs, fence } = saved
+  async restore(saved: KeyFacts, value: StoredValue): Promise<KeyOutcome> {
+    const { mode } = this
     const { change, ifStamp } = await this.compare(saved, value)
     if (change === 'unchanged') return this.keepFence(saved)
     if (mode.isDry) {
-      this.checkSize(key, value)
-      return change
+      this.checkSize(saved.key, value)
+      return this.planned(saved, change)
     }
+    if (!mode.onlyMissing) return (await this.overwrite(saved, value)) ? change : 'held'
     if (ifStamp !== undefined && (await this.replaceMark(saved, value, ifStamp))) return change
-    const isPlain = expiresAtMs === undefined && !mode.onlyMissing
-    const options = isPlain
-      ? this.plain
-      : { ...target.request, ...expiryOf(expiresAtMs), ifAbsent: mode.onlyMissing }
-    const receipt = await (fence === undefined || fences === undefined
-      ? client.set(key, value, options)
-      : fences.set(key, value, { fence, stamp: saved.stamp }, options))
+    const receipt = await this.set(saved, value, { ...this.optionsOf(saved), ifAbsent: true })
     return receipt.applied === false ? 'unchanged' : change
   }
 
   /** Builds a new generation page by page, which then replaces the key's value atomically. */
-  async restorePages(saved: CollectionPart): Promise<Change> {
+  async restorePages(saved: CollectionPart): Promise<KeyOutcome> {
     const { target, mode } = this
-    const { client } = this.destination
-    const { request, retryPolicy } = target
     const change = mode.isBlind ? 'added' : await this.comparePages(saved)
     if (change === 'unchanged') return target.retried(() => this.keepFence(saved))
-    if (mode.isDry) return change
-    const staged = new StagedWrite(client.stage(saved.key), request, retryPolicy)
+    if (mode.isDry) return target.retried(() => this.planned(saved, change))
+    for (let stagings = 0; stagings < STAGINGS_MAX; stagings += 1) {
+      const outcome = await this.stage(saved)
+      if (outcome !== 'superseded') return outcome === 'held' ? outcome : change
+      if (mode.onlyMissing) return 'unchanged'
+    }
+    const message = `other clients keep changing the key ${abbreviate(saved.key.toString())}`
+    const advice = 'Stop its writers, and repeat the command.'
+    throw new CassioError('CASSIO_REFUSED', message, { advice })
+  }
+
+  /** The commit fails if the key has changed since it was found to belong to no lease. */
+  private async stage(saved: CollectionPart): Promise<'committed' | 'superseded' | 'held'> {
+    const { target } = this
+    const { client, guard } = this.destination
+    const { onlyMissing } = this.mode
+    const staged = new StagedWrite(client.stage(saved.key), target.request, target.retryPolicy)
     try {
       for await (const page of saved.pages()) await staged.append(page)
       await target.retried(() => this.raiseFence(saved))
-      const options = { ...expiryOf(saved.expiresAtMs), ifAbsent: mode.onlyMissing }
-      return (await staged.commit(options)).superseded ? 'unchanged' : change
+      const found = onlyMissing ? undefined : await target.retried(() => guard.inspect(saved.key))
+      if (found?.isLeased === true) return 'held'
+      const condition = { ifAbsent: onlyMissing, unlessNewerThan: found?.stamp }
+      const { superseded } = await staged.commit({ ...expiryOf(saved.expiresAtMs), ...condition })
+      return superseded ? 'superseded' : 'committed'
     } finally {
       await staged.abandon()
     }
+  }
+
+  private async planned({ key }: KeyFacts, change: Change): Promise<KeyOutcome> {
+    return !this.mode.onlyMissing && (await this.destination.guard.isLeased(key)) ? 'held' : change
+  }
+
+  /** @returns false if a lease holds the key. */
+  private overwrite(saved: KeyFacts, value: StoredValue): Promise<boolean> {
+    const { client, fences, guard } = this.destination
+    const options = this.optionsOf(saved)
+    const isPlain = saved.fence === undefined || fences === undefined
+    return guard.change(saved.key, {
+      early: isPlain
+        ? (stamp) => client.set(saved.key, value, { ...options, ...stamp })
+        : undefined,
+      atomic: (when) => this.setAtomically(saved, value, when),
+      unguarded: () => this.set(saved, value, options),
+    })
+  }
+
+  private set(saved: KeyFacts, value: StoredValue, options: WriteOptions): Promise<WriteReceipt> {
+    const { client, fences } = this.destination
+    const { key, fence } = saved
+    return fence === undefined || fences === undefined
+      ? client.set(key, value, options)
+      : fences.set(key, value, { fence, stamp: saved.stamp }, options)
+  }
+
+  /** Like `set`. A key whose fence is above the saved one keeps it. */
+  private async setAtomically(saved: KeyFacts, stored: StoredValue, when: SerialCondition) {
+    const { fences, guard } = this.destination
+    const { key, fence, expiresAtMs = 0 } = saved
+    const lasting = expiresAtMs === 0 && { ttlMs: Number.POSITIVE_INFINITY }
+    const kind = ValueKind[stored.kind]
+    const value = { bytes: stored.bytes, kind, expiryMs: expiresAtMs, ...lasting }
+    const set = (condition: SerialCondition) =>
+      guard.run(key, { do: 'set', value, when: condition })
+    if (fence === undefined || fences === undefined) return set(when)
+    const token = await fences.tokenOf({ fence, stamp: saved.stamp })
+    return set({ ...when, fence: token }).catch((error: CassioError) => {
+      if (error.code !== 'CASSIO_FENCED') throw error
+      return set(when)
+    })
+  }
+
+  private optionsOf({ expiresAtMs }: KeyFacts): WriteOptions {
+    return expiresAtMs === undefined ? this.plain : { ...this.target.request, expiresAtMs }
   }
 
   private async compare({ key, expiresAtMs }: KeyFacts, value: StoredValue): Promise<Comparison> {
@@ -121,10 +189,17 @@ export class KeyRestorer {
     return 'unchanged'
   }
 
-  private async raiseFence(saved: KeyFacts): Promise<void> {
-    const { key, fence } = saved
-    if (fence === undefined) return
-    await this.destination.fences?.raise(key, { fence, stamp: saved.stamp }, this.target.request)
+  /** A higher fence would take the key from its lease. */
+  private async raiseFence({ key, fence, stamp }: KeyFacts): Promise<void> {
+    const { fences, guard } = this.destination
+    if (fence === undefined || fences === undefined) return
+    const saved = { fence, stamp }
+    await guard.change(key, {
+      early: undefined,
+      atomic: async (when) =>
+        guard.run(key, { do: 'fence', fence: await fences.tokenOf(saved), when }),
+      unguarded: () => fences.raise(key, saved, this.target.request),
+    })
   }
 
   private checkSize(key: Buffer, { kind, bytes }: StoredValue): void {

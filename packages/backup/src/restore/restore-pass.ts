@@ -8,7 +8,7 @@ import { ContentsWriter } from './contents-writer'
 import type { Position, Progress } from './restore-record'
 import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { SavedNames } from './saved-names'
-import type { Target } from './target'
+import { type Target, withoutOwn } from './target'
 
 /** The deletion of a file takes transactions, and deletes its chunks side by side. */
 const FILE_REMOVALS_MAX = 16
@@ -18,7 +18,6 @@ export interface PassParts {
   readonly point: SavedPoint
   readonly scratch: Scratch
   readonly prefix: Buffer
-  readonly isRoot: boolean
   readonly keyspaces: RestoredKeyspaces
   readonly withFiles: boolean
   /** Keys that have expired by then are left out. */
@@ -74,31 +73,39 @@ export class RestorePass {
 
   /** It comes last, so that a point which turns out to be damaged has deleted nothing. */
   private async deleteOthers(names: SavedNames): Promise<void> {
-    const { target, prefix, isRoot, keyspaces, withFiles } = this.parts
-    for (const { client, found } of keyspaces.all.values()) {
+    const { target, prefix, keyspaces, withFiles } = this.parts
+    const { isDry } = this.mode
+    for (const { client, guard, found } of keyspaces.all.values()) {
       if (found === undefined) continue
       const others = names.others(target.keys(prefix, client), found.id)
-      const keys = target.withoutSpared(others, isRoot, client)
-      await this.deleteAll('keys', keys, (key) => client.del(key, target.request))
+      await this.deleteAll('keys', withoutOwn(others), async (key) =>
+        isDry ? !(await guard.isLeased(key)) : guard.del(key),
+      )
     }
     if (!withFiles) return
-    const remove = (key: Buffer) => this.writer.files.remove(key.subarray(FILES_PREFIX.length))
+    const remove = async (key: Buffer) => {
+      if (!isDry) await this.writer.files.remove(key.subarray(FILES_PREFIX.length))
+      return true
+    }
     await this.deleteAll('files', names.others(target.keys(FILES_PREFIX)), remove)
   }
 
+  /** @param remove Returns false if the key stays. */
   private async deleteAll(
     what: 'keys' | 'files',
     keys: AsyncIterable<Buffer>,
-    remove: (key: Buffer) => Promise<unknown>,
+    remove: (key: Buffer) => Promise<boolean>,
   ): Promise<void> {
     const callsMax = what === 'files' ? FILE_REMOVALS_MAX : undefined
     const inFlight = new InFlightCalls(this.parts.target.retryPolicy, callsMax)
     const counts = this.changes[what]
+    let number = 0
     for await (const key of keys) {
-      counts.deleted += 1
-      if (this.mode.isDry) continue
+      number += 1
       await inFlight.untilMayStart('')
-      inFlight.start(String(counts.deleted), counts.deleted, key.length, () => remove(key))
+      inFlight.start(String(number), number, key.length, async () => {
+        if (await remove(key)) counts.deleted += 1
+      })
     }
     await inFlight.settled()
   }

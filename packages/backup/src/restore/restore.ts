@@ -23,13 +23,14 @@ import {
   lackOfSpace,
 } from './checks'
 import { chooseStart, type Start } from './choose-start'
+import { LeaseGuard } from './lease-guard'
 import { type KeyspaceChoice, routesOf } from './plan-keyspaces'
 import { type PassParts, RestorePass } from './restore-pass'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
 import { SavedNames } from './saved-names'
 import { accessOf, countUsers, restoreUsers } from './saved-users'
-import { type RestorePorts, Target, type TargetOptions } from './target'
+import { type RestorePorts, Target, type TargetOptions, withoutOwn } from './target'
 
 /**
  * Restores a point by ordinary writes with new stamps, so the target's size does not matter.
@@ -98,6 +99,8 @@ export type RestoreResult =
 
 /** After a failure, the last position is sent within this time or not at all. */
 const LAST_REPORT_MS = 2_000
+/** The owners of this many keys are looked up together, to find one that counts as data. */
+const INSPECTED_KEYS_MAX = 128
 const NO_PREFIX = Buffer.alloc(0)
 
 /** @throws CassioError; CASSIO_ABORTED after `signal`. */
@@ -182,6 +185,7 @@ class RestoreRun {
     const keyspaces = new RestoredKeyspaces(target, routesOf(point, only ?? {}), serving, {
       replicas: options.replicas,
       skipsFences: options.skipsFences === true,
+      isRoot: permissions.isRoot,
       keepsSettings: prefix.length > 0 || onlyMissing,
       created: earlier?.keyspaces?.created ?? [],
     })
@@ -209,7 +213,6 @@ class RestoreRun {
     const parts: PassParts = {
       ...{ target, point, scratch: options.scratch, prefix, names, keyspaces, withFiles },
       nowMs: await target.passedMs(),
-      isRoot: permissions.isRoot,
       start: position,
     }
     // Users that were added to a new cluster are meant as they are, such as that of its backups.
@@ -263,11 +266,26 @@ class RestoreRun {
     const readable = others.filter(({ id }) => permissions.inKeyspace(id).mayRead(this.prefix))
     for (const name of [DEFAULT_KEYSPACE, ...readable.map((each) => each.name)]) {
       if (name !== (only?.as ?? name)) continue
-      const client = target.control.clientIn(name)
-      const keys = target.keys(NO_PREFIX, client)
-      for await (const _ of target.withoutSpared(keys, permissions.isRoot, client)) return true
+      if (await this.findKeyIn(target.control.clientIn(name), permissions.isRoot)) return true
     }
     return false
+  }
+
+  /** For root, the keys of leases do not count. */
+  private async findKeyIn(client: CassioClient, isRoot: boolean): Promise<boolean> {
+    const { target } = this
+    const guard = new LeaseGuard(target, client, isRoot)
+    const batch: Buffer[] = []
+    const hasUnleased = async () => {
+      const inspect = (key: Buffer) => target.retried(() => guard.inspect(key))
+      const found = await Promise.all(batch.splice(0).map(inspect))
+      return found.some(({ isLeased, isMissing }) => !isLeased && !isMissing)
+    }
+    for await (const key of withoutOwn(target.keys(NO_PREFIX, client))) {
+      if (!isRoot) return true
+      if (batch.push(key) === INSPECTED_KEYS_MAX && (await hasUnleased())) return true
+    }
+    return hasUnleased()
   }
 
   private async findFile(): Promise<boolean> {

@@ -11,6 +11,7 @@ import {
 } from '@cassiopeia/protocol'
 import { FenceWriter } from '../contents/fence-writer'
 import type { Counts } from './changes'
+import { LeaseGuard } from './lease-guard'
 import { creationOf, type KeyspacesMark, type Replicas, type Route } from './plan-keyspaces'
 import type { Target } from './target'
 
@@ -20,6 +21,7 @@ export interface Destination extends Route {
   readonly client: CassioClient
   /** Undefined if the fences are left out. */
   readonly fences: FenceWriter | undefined
+  readonly guard: LeaseGuard
   /** The keyspace as the run has found it; undefined if the run creates it. */
   readonly found: Pick<KeyspaceInfo, 'id' | 'level' | 'ttlMs' | 'quotaBytes'> | undefined
   /** Undefined until it exists. */
@@ -29,6 +31,7 @@ export interface Destination extends Route {
 export interface KeyspaceTerms {
   readonly replicas: Replicas | undefined
   readonly skipsFences: boolean
+  readonly isRoot: boolean
   /** Whether keyspaces that exist keep their settings, as in a restore of some keys. */
   readonly keepsSettings: boolean
   /** See `KeyspacesMark`. Those that an earlier run has created still lack their quotas. */
@@ -130,7 +133,8 @@ export class RestoredKeyspaces {
     const { target, terms } = this
     const client = target.control.clientIn(route.name, id)
     const fences = terms.skipsFences ? undefined : new FenceWriter(client, target.pause)
-    this.all.set(route.saved?.id ?? 0, { ...route, client, fences, id })
+    const guard = new LeaseGuard(target, client, terms.isRoot && id !== undefined)
+    this.all.set(route.saved?.id ?? 0, { ...route, client, fences, guard, id })
   }
 
   /** All but the cluster's default keyspace, which has no settings. */

@@ -1,22 +1,10 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
-import {
-  CassioError,
-  isTransient,
-  LEASE_KEY_PREFIX,
-  OWN_KEY_PREFIX,
-  type PassTimeAnswer,
-  withoutKeyspace,
-} from '@cassiopeia/protocol'
-import { loadDecoders } from '../cells/decoders'
+import { CassioError, isTransient, OWN_KEY_PREFIX, type PassTimeAnswer } from '@cassiopeia/protocol'
 import { type Control, controlOf } from '../common/control'
 import { retried } from '../copy/retried'
 
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
-
-const LEASE_RECORDS = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
-/** The leases are read once for this many keys, or for as many as they list, to bound that cost. */
-const BATCH_KEYS_MIN = 10_000
 
 export interface TargetOptions extends CallOptions {
   /** Does not wait for datacenters outside the home. */
@@ -86,9 +74,13 @@ export class Target {
    * a restore would leave out keys that have not expired, and delete them in the cluster.
    */
   async passedMs(): Promise<number> {
+    return Math.min(await this.retried(() => this.stampTimeMs()), this.ports.clock.wallMs())
+  }
+
+  /** Returns a time before all stamps that live nodes give from now on. Makes one attempt. */
+  async stampTimeMs(): Promise<number> {
     const { signal } = this.request
-    const ask = () => this.control.call<PassTimeAnswer>('pass-time', { ms: 0 }, { signal })
-    return Math.min((await this.retried(ask)).stampTimeMs, this.ports.clock.wallMs())
+    return (await this.control.call<PassTimeAnswer>('pass-time', { ms: 0 }, { signal })).stampTimeMs
   }
 
   /** All keys with a prefix, by partition and key. After an error it continues where it was. */
@@ -109,44 +101,11 @@ export class Target {
       }
     }
   }
+}
 
-  /**
-   * Leaves out the keys that a restore never deletes, and that do not count as data: the cluster's
-   * own, and those of leases. Only the root user can read which keys leases have.
-   *
-   * A lease lists a key before it writes it. So the lists are read after each batch of keys: an
-   * earlier read would miss the programs that have started during the scan.
-   */
-  async *withoutSpared(
-    keys: AsyncIterable<Buffer>,
-    isRoot: boolean,
-    client: CassioClient,
-  ): AsyncGenerator<Buffer, void> {
-    let leased = new Set<string>()
-    const batch: string[] = []
-    const takeBatch = async () => {
-      if (isRoot) leased = await this.retried(() => this.leasedKeys(client))
-      const names = batch.splice(0).filter((name) => !leased.has(name))
-      return names.map((name) => Buffer.from(name, 'latin1'))
-    }
-    for await (const key of keys) {
-      if (OWN_KEY_PREFIX.equals(key.subarray(0, OWN_KEY_PREFIX.length))) continue
-      batch.push(key.toString('latin1'))
-      if (batch.length >= Math.max(BATCH_KEYS_MIN, leased.size)) yield* await takeBatch()
-    }
-    if (batch.length > 0) yield* await takeBatch()
-  }
-
-  /** The keys that leases list, as latin1. */
-  private async leasedKeys(client: CassioClient): Promise<Set<string>> {
-    const leased = new Set<string>()
-    const options = { ...this.request, prefix: LEASE_RECORDS, keyEncoding: 'buffer' } as const
-    for await (const { value } of client.scan<Buffer>(options)) {
-      const { leaseRecord, leaseKeys } = loadDecoders()
-      for (const key of leaseRecord(value).flatMap(leaseKeys)) {
-        leased.add(withoutKeyspace(key).toString('latin1'))
-      }
-    }
-    return leased
+/** Leaves out the cluster's own keys. A restore never deletes them, and they are not data. */
+export async function* withoutOwn(keys: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+  for await (const key of keys) {
+    if (!OWN_KEY_PREFIX.equals(key.subarray(0, OWN_KEY_PREFIX.length))) yield key
   }
 }

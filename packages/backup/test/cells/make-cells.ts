@@ -6,6 +6,7 @@ import {
   cellBytes,
   expireCell,
   type KeyLock,
+  type KeyOwner,
   makeSerialCell,
   NEVER,
   unpackCells,
@@ -46,7 +47,7 @@ export function plainCell(
 export function serialCell(
   key: string | Buffer,
   value: string | Buffer | undefined,
-  terms: CellTerms & { lock?: KeyLock; fence?: string; isFenceInherited?: boolean } = {},
+  terms: CellTerms & { lock?: KeyLock; fence?: string; owner?: KeyOwner } = {},
 ): Buffer {
   const { ms = 1, expiryMs = 0, kind = ValueKind.text, fence = NEVER, ...more } = terms
   return makeSerialCell({

@@ -150,13 +150,19 @@ describe.each([
 
 describe('contents', () => {
   const session = { id: 'a'.repeat(32), fence: FENCE, ttlMs: 1, user: '' }
+  const listed = [bytes('leased'), bytes('inherited')]
+  const record = leases
+    .withNewSession([], session)
+    .map((each) => leases.withKeys(each, listed, undefined))
   const upload = (id: number) => Buffer.alloc(16, id)
   const ownCells = [
-    serialCell(leases.recordKeyOf('web'), leases.encodeRecord(leases.withNewSession([], session))),
+    serialCell(leases.recordKeyOf('web'), leases.encodeRecord(record)),
     plainCell(leases.IN_USE_KEY, ''),
     plainCell(leases.recordKeyOf('damaged'), 'x'),
     serialCell('leased', 'v', { fence: FENCE }),
-    serialCell('inherited', 'v', { fence: FENCE, isFenceInherited: true }),
+    serialCell('inherited', 'v', { fence: FENCE, owner: 'none' }),
+    serialCell('owned', 'v', { fence: '00000000000000b0', owner: 'lease' }),
+    serialCell('unlisted', 'v', { fence: FENCE }),
     serialCell('locked', 'v', { fence: '00000000000000a2' }),
     plainCell('expired', 'v', { expiryMs: NOW_MS }),
     plainCell('deleted', undefined),
@@ -175,11 +181,12 @@ describe('contents', () => {
     const leftOut = { expired: 0, leased: 0 }
     expect(await texts(ownCells, { leftOut })).toEqual([
       ...['inherited v 159', 'large first1 second1 copy1', 'locked v 162', 'medium', 'small'],
+      'unlisted v 159',
     ])
-    expect(leftOut).toEqual({ expired: 1, leased: 1 })
+    expect(leftOut).toEqual({ expired: 1, leased: 2 })
     expect(await texts(ownCells, { prefix: bytes('l') })).toEqual(['locked v 162'])
     expect(await texts(ownCells, {}, true)).toEqual([
-      ...['inherited v 159', 'leased v 160', 'locked v 162'],
+      ...['inherited v 159', 'leased v 160', 'locked v 162', 'owned v 176', 'unlisted v 160'],
     ])
   })
 
@@ -199,7 +206,7 @@ describe('contents', () => {
       ...sets.flatMap(({ header, cells }, i) => [...cells, serialCell(`s${i}`, header, { kind })]),
     ]
     const all = await read(cells)
-    expect(all).toHaveLength(31)
+    expect(all).toHaveLength(32)
     for (const after of new Set(all.map(({ position }) => position))) {
       const rest = all.slice(all.findLastIndex(({ position }) => position === after) + 1)
       expect(await texts(cells, { after })).toEqual(rest.map(({ text }) => text).sort())

@@ -16,6 +16,11 @@ export interface SerialCondition {
    * one.
    */
   readonly fence?: Moment
+  /**
+   * The value must not belong to a lease. These are the sessions that list the key: see `isLeased`.
+   * Nodes below `FeatureLevel.leaseOwners` ignore it.
+   */
+  readonly unlessLeased?: readonly Moment[]
 }
 
 /** An atomic operation on one key. */
@@ -44,7 +49,13 @@ export type SerialCommand =
    * Raises the key's fence to this one, and changes neither value nor stamp. Nodes of earlier
    * releases refuse it with `MALFORMED_COMMAND`.
    */
-  | { readonly do: 'fence'; readonly fence: Moment }
+  | {
+      readonly do: 'fence'
+      readonly fence: Moment
+      readonly when?: Pick<SerialCondition, 'unlessLeased'>
+    }
+  /** Like 'get', with a condition and without the value. It needs `FeatureLevel.leaseOwners`. */
+  | { readonly do: 'check'; readonly when: Pick<SerialCondition, 'unlessLeased'> }
   /** Asks what became of an earlier operation. If that has not been done yet, it never will be. */
   | { readonly do: 'outcome'; readonly token: StampText }
 
@@ -107,6 +118,8 @@ export interface SerialAnswer {
   readonly stamp?: StampText
   /** The current value, if nothing was changed. Absent if there is none. */
   readonly found?: GivenValue
+  /** Set if `unlessLeased` has prevented the change. */
+  readonly isLeased?: boolean
   /** The sum after an increment, in decimal digits. */
   readonly number?: string
   /** After joining a line: it is known to consist of the new entry alone. */

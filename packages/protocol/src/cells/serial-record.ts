@@ -29,18 +29,28 @@ import { STAMP_BYTES } from './stamp'
  *      8 B  when it took effect
  *      u8   size of its result, then the result
  *
- * `isFenceInherited` is stored as a first operation of 25 zero bytes. Earlier releases take it for
- * an operation of 1970, and drop it.
+ * `owner` and `precedence` are stored as marks before the operations, in this order. A mark has the
+ * form of an operation of 1970, so earlier releases can read the record.
  */
 export interface SerialRecord {
   readonly changed: StampText
   readonly since: Moment
   readonly fence: Moment
-  /** A write without a token has created the value, and found the fence on the deleted key. */
-  readonly isFenceInherited?: boolean | undefined
+  readonly owner?: KeyOwner | undefined
+  /**
+   * A plain write with a stamp above this one replaces the value, even if it is older than
+   * `changed`. Undefined: the same as `changed`.
+   */
+  readonly precedence?: StampText | undefined
   readonly lock?: KeyLock | undefined
   readonly done: readonly DoneOperation[]
 }
+
+/**
+ * The owner of a key's value: see `key-owner.ts`. 'lease' is the session that has the key's fence.
+ * With 'none', the fence is left over from a value that was deleted.
+ */
+export type KeyOwner = 'lease' | 'none'
 
 /** A record without its list of operations. */
 export type SerialState = Omit<SerialRecord, 'done'>
@@ -78,7 +88,12 @@ const FENCE_AT = SINCE_AT + MOMENT_BYTES
 const LOCK_BYTES_AT = FENCE_AT + MOMENT_BYTES
 const LOCK_AT = LOCK_BYTES_AT + 1
 const DONE_HEADER_BYTES = STAMP_BYTES + MOMENT_BYTES + 1
-const INHERITED_MARK = Buffer.alloc(DONE_HEADER_BYTES)
+/** Each is the token, the moment and the size of an operation's result, in hexadecimal. */
+const MARKS = Object.freeze({
+  none: `${NO_STAMP}${NEVER}00`,
+  lease: `${'ff'.repeat(STAMP_BYTES - 1)}01${NEVER}00`,
+  precedence: `${'ff'.repeat(STAMP_BYTES - 1)}02${NEVER}10`,
+})
 
 export function momentOf(stamp: StampText): Moment {
   return stamp.slice(0, MOMENT_BYTES * 2)
@@ -93,10 +108,11 @@ export function stampText(stamps: Buffer, at: number): StampText {
  * they are converted from and to hexadecimal in one call, not field by field.
  */
 export function encodeSerialRecord(record: SerialRecord): Buffer {
-  const { changed, since, fence, isFenceInherited, lock, done } = record
+  const { changed, since, fence, owner, precedence, lock, done } = record
   const held = lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex')
   let text = changed + since + fence + withSize(held)
-  if (isFenceInherited === true) text += INHERITED_MARK.toString('hex')
+  if (owner !== undefined) text += MARKS[owner]
+  if (precedence !== undefined) text += MARKS.precedence + precedence
   for (const { token, at, result } of done) {
     text += token + at + (result.length === 0 ? '00' : withSize(result.toString('hex')))
   }
@@ -110,31 +126,47 @@ function withSize(field: string): string {
 
 /** @throws RangeError when the bytes are not a record. */
 export function decodeSerialRecord(bytes: Buffer): SerialRecord {
-  const { changed, since, fence, isFenceInherited, lock } = decodeState(bytes)
-  const doneAt = LOCK_AT + bytes[LOCK_BYTES_AT]! + (isFenceInherited ? INHERITED_MARK.length : 0)
+  const { changed, since, fence, owner, precedence, lock } = decodeState(bytes)
+  let doneAt = LOCK_AT + bytes[LOCK_BYTES_AT]!
+  if (owner !== undefined) doneAt += DONE_HEADER_BYTES
+  if (precedence !== undefined) doneAt += DONE_HEADER_BYTES + STAMP_BYTES
   const done = doneAt === bytes.length ? [] : decodeDone(bytes.subarray(doneAt))
-  if (isFenceInherited) return { changed, since, fence, isFenceInherited, lock, done }
+  if (owner !== undefined || precedence !== undefined) {
+    return { changed, since, fence, owner, precedence, lock, done }
+  }
   return lock === undefined
     ? { changed, since, fence, done }
     : { changed, since, fence, lock, done }
 }
 
 function decodeState(bytes: Buffer): SerialState {
-  const doneAt = LOCK_AT + (bytes[LOCK_BYTES_AT] ?? 0)
-  if (bytes.length < doneAt) throw new RangeError('a SERIAL record is cut off')
+  const marksAt = LOCK_AT + (bytes[LOCK_BYTES_AT] ?? 0)
+  if (bytes.length < marksAt) throw new RangeError('a SERIAL record is cut off')
   const text = bytes.toString('hex', 0, LOCK_BYTES_AT)
   const fence = text.slice(FENCE_AT * 2)
+  const owner = fence === NEVER ? undefined : ownerAt(bytes, marksAt)
   return {
     changed: text.slice(0, SINCE_AT * 2),
     since: text.slice(SINCE_AT * 2, FENCE_AT * 2),
     fence,
-    isFenceInherited: fence !== NEVER && hasInheritedMark(bytes, doneAt),
-    lock: doneAt === LOCK_AT ? undefined : lockIn(bytes.subarray(LOCK_AT, doneAt)),
+    owner,
+    precedence: precedenceAt(bytes, owner === undefined ? marksAt : marksAt + DONE_HEADER_BYTES),
+    lock: marksAt === LOCK_AT ? undefined : lockIn(bytes.subarray(LOCK_AT, marksAt)),
   }
 }
 
-function hasInheritedMark(bytes: Buffer, at: number): boolean {
-  return INHERITED_MARK.equals(bytes.subarray(at, at + INHERITED_MARK.length))
+function ownerAt(bytes: Buffer, at: number): KeyOwner | undefined {
+  const mark = bytes.toString('hex', at, at + DONE_HEADER_BYTES)
+  if (mark === MARKS.lease) return 'lease'
+  return mark === MARKS.none ? 'none' : undefined
+}
+
+function precedenceAt(bytes: Buffer, at: number): StampText | undefined {
+  const stampAt = at + DONE_HEADER_BYTES
+  if (bytes[at] !== 0xff || bytes.toString('hex', at, stampAt) !== MARKS.precedence)
+    return undefined
+  if (bytes.length < stampAt + STAMP_BYTES) throw new RangeError('a SERIAL record is cut off')
+  return stampText(bytes, stampAt)
 }
 
 function decodeDone(bytes: Buffer): DoneOperation[] {
@@ -215,6 +247,13 @@ export function serialStateOf(cell: Buffer, at: number): SerialState {
 export function versionOf(cell: Buffer, at: number): StampText {
   if (!isSerial(cell, at)) return stampText(cell, at + CELL_STAMP_AT)
   return stampText(cell, at + cellSize(cell, at) - cellRecordBytes(cell, at))
+}
+
+/** The stamp that a plain write must exceed to replace a cell's value. */
+export function precedenceOf(cell: Buffer, at: number): StampText {
+  if (!isSerial(cell, at)) return stampText(cell, at + CELL_STAMP_AT)
+  const { precedence, changed } = serialStateOf(cell, at)
+  return precedence ?? changed
 }
 
 function recordIn(cell: Buffer, at: number): Buffer {

@@ -47,10 +47,12 @@ export const FeatureLevel = Object.freeze({
   datacenters: 5,
   /** The map may list keyspaces, each with a block of partitions. */
   keyspaces: 5,
+  /** A cell records that a lease owns its value, and may have a precedence below its version. */
+  leaseOwners: 6,
 })
 
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = FeatureLevel.datacenters
+export const FEATURE_LEVEL_MAX: number = FeatureLevel.leaseOwners
 
 /** The manifest has two bytes for a level. */
 const LEVEL_LIMIT = 0xffff

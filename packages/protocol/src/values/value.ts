@@ -130,6 +130,8 @@ export interface StoredValue {
   readonly kind: ValueKind
   /** Milliseconds since the Unix epoch; 0 if the value never expires. */
   readonly expiryMs: number
+  /** Only in a write: the value stands for a delete, so the key no longer belongs to its lease. */
+  readonly isDeletion?: boolean
 }
 
 /** A value that a client stores. */

@@ -24,13 +24,15 @@ export function renderChanges(changes: Changes, isDone: boolean): string {
 }
 
 /** Sentences on what the point has, but the cluster does not get. */
-export function remarksOn({ expired, leased, files, collections }: Changes['leftOut']): string[] {
+export function remarksOn(leftOut: Changes['leftOut']): string[] {
+  const { expired, leased, held, files, collections } = leftOut
   const keys = [
     ...(expired > 0 ? [counted(expired, 'expired key')] : []),
     ...(leased > 0 ? [`${counted(leased, 'key')} of leases`] : []),
   ]
   return [
     ...(keys.length > 0 ? [`Left out: ${keys.join(' and ')}.`] : []),
+    ...(held > 0 ? [`Left alone: ${counted(held, 'key')} that leases hold in the cluster.`] : []),
     ...(files > 0
       ? [`Left out: ${counted(files, 'file')} whose content was damaged or gone.`]
       : []),

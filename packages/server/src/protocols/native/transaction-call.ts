@@ -2,6 +2,7 @@ import {
   CassioError,
   checkSizes,
   HEADER_KIND,
+  isDeletedRow,
   type StoredValue,
   type TransactionAnswer,
   type TransactionParams,
@@ -50,7 +51,7 @@ export async function answerTransaction(
     for (const { key, value } of writes) {
       const isFull = value !== null && keyspaces.quotaRefusalOf(key) !== undefined
       if (isFull) keyspaces.checkGrowth(key, value, view.find(key).value)
-      view.change(key, value && expiring(key, value, { keyspaces, wallMs }))
+      view.change(key, value && asWrite(key, expiring(key, value, { keyspaces, wallMs })))
     }
     return { applied: true }
   }
@@ -59,6 +60,11 @@ export async function answerTransaction(
     return forwarder?.(untilMs, keys, keyBytes + valueBytesOf(writes))
   }
   return transactions.run(program, keys, deadlineMs, { elsewhere: pass })
+}
+
+/** SQL deletes several rows by writing marks, in nodes and in SDKs. Both use this call. */
+function asWrite(key: Buffer, value: StoredValue): StoredValue {
+  return isDeletedRow(key, value) ? { ...value, isDeletion: true } : value
 }
 
 function snapshotOf(found: readonly FoundKey[]): Pick<TransactionAnswer, 'snapshot'> {

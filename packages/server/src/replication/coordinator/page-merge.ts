@@ -12,6 +12,7 @@ import {
   isTransactionRecord,
   type PackedPage,
   packedSize,
+  precedenceOf,
   type ScanCursor,
   versionOf,
   withoutRecord,
@@ -128,7 +129,7 @@ export function findHiddenWrites(shown: readonly PackedPage[]): Map<string, Buff
   for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
     if (!isSerial(merged.buffer, merged.at)) continue
     const key = cellKey(merged.buffer, merged.at)
-    let newest = versionOf(merged.buffer, merged.at)
+    let newest = precedenceOf(merged.buffer, merged.at)
     for (const { ended, buffer, at } of cursors) {
       if (ended || isSerial(buffer, at) || compareKeyOf(buffer, at, key) !== 0) continue
       if (versionOf(buffer, at) <= newest) continue

@@ -10,11 +10,11 @@ import {
   cellValue,
   isTombstone,
   NEVER,
+  precedenceOf,
   type SerialAnswer,
   type StampText,
   setCellExpiryMs,
   stampText,
-  versionOf,
   writeCell,
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../paxos/advance'
@@ -145,7 +145,7 @@ export async function settleStampedWrite(
   let outcome: 'written' | 'superseded' = 'written'
   const isSettled = (cell: Buffer) => {
     if (stampText(cell, CELL_STAMP_AT) < stamp) return false
-    if (versionOf(cell, 0) !== stamp) outcome = 'superseded'
+    if (precedenceOf(cell, 0) !== stamp) outcome = 'superseded'
     return true
   }
   const settles = (untilMs: number) => serial.awaitCell(key, level, isSettled, untilMs)

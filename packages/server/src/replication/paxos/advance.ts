@@ -7,17 +7,18 @@ import {
   cellValue,
   type DoneOperation,
   invariant,
-  isDeletedRow,
   isExpired,
   isLocked,
   isSerial,
   isTombstone,
   type KeyLock,
+  type KeyOwner,
   type Moment,
   makeSerialCell,
   momentOf,
   NEVER,
   NO_STAMP,
+  ownerAfter,
   pack,
   RESULT_BYTES_MAX,
   type SerialAnswer,
@@ -65,11 +66,9 @@ export interface KeyState {
   readonly changed: StampText
   /** The highest fencing token of any write so far. */
   readonly fence: Moment
-  /**
-   * The value was not written with that token: another writer has deleted the key and created it
-   * again.
-   */
-  readonly isFenceInherited?: boolean | undefined
+  readonly owner?: KeyOwner | undefined
+  /** See `SerialRecord`. */
+  readonly precedence?: StampText | undefined
   /** Only operations of transactions find a lock: others wait until it is gone. */
   readonly lock?: HeldLock | undefined
 }
@@ -96,6 +95,13 @@ export interface Effect {
    * Without `next`, it raises the key's fence, and the key keeps its version.
    */
   readonly fence?: Moment
+  /** The owner of `next`. By default it is that of `ownerAfter`. */
+  readonly owner?: KeyOwner
+  /**
+   * No client has asked for this change now, so it yields to every plain write that would have
+   * replaced the value before it, also to one that is still in another datacenter.
+   */
+  readonly yields?: boolean
   /** Undefined: the lock stays as it is; null: the key is unlocked. */
   readonly lock?: KeyLock | null
 }
@@ -137,7 +143,7 @@ export interface Task {
    */
   readonly ifForgotten?: unknown
   /**
-   * A plain cell from outside the home. If it is newer than the key's last change, it takes effect
+   * A plain cell from outside the home. If its stamp is above the key's precedence, it takes effect
    * in place of `run`, as if it had arrived in time. The task's name must be later than its stamp.
    */
   readonly plain?: Buffer | undefined
@@ -228,14 +234,18 @@ export function advance(input: AdvanceInput): Advance {
     value: liveValue(newest, wallMs),
     changed: before.changed,
     fence: before.fence,
-    isFenceInherited: before.isFenceInherited,
+    owner: before.owner,
+    precedence: before.precedence,
     lock: held,
   }
-  const applyPlain = (plain: Buffer): TaskOutcome => {
+  const applyPlain = (plain: Buffer, stamp: StampText): TaskOutcome => {
     invariant(isLater(ballot, 0, plain, CELL_STAMP_AT), 'a plain cell is older than its round')
     const record = recordBefore(plain, NEVER)
-    if (record.changed > keyState.changed) {
+    if (record.changed > (keyState.precedence ?? keyState.changed)) {
+      // Watches have seen the change that yields, so the write needs a later version than that.
+      const isBehind = record.changed <= keyState.changed
       keyState = keyStateOf(plain, wallMs)
+      if (isBehind) keyState = { ...keyState, changed: stamp, precedence: record.changed }
       // Operations since its stamp have changed nothing, but their results must stay known.
       done = [...record.done, ...done.filter((each) => each.at > record.since)]
       if (record.since > since) since = record.since
@@ -246,7 +256,7 @@ export function advance(input: AdvanceInput): Advance {
   }
   const carryOut = (task: Task, stamp: StampText): TaskOutcome => {
     if (mustWait(task, keyState)) return { state: 'locked' }
-    if (task.plain !== undefined) return applyPlain(task.plain)
+    if (task.plain !== undefined) return applyPlain(task.plain, stamp)
     const isNew = !task.isNamed && !task.isRepeat && task.isPlain !== true
     const earlier = isNew ? undefined : done.find(({ token }) => task.tokens.includes(token))
     if (earlier !== undefined) {
@@ -279,11 +289,11 @@ export function advance(input: AdvanceInput): Advance {
       const lock = lockAfter(keyState, effect)
       hasEffect ||= next !== undefined || isKept || lock !== keyState.lock
       isDoneBefore ||= effect.isDoneBefore === true
-      if (next !== undefined) keyState = afterWrite(keyState, effect, stamp, lock)
+      if (next !== undefined) keyState = afterWrite(key, keyState, effect, stamp, lock)
       else if (lock !== keyState.lock) keyState = { ...keyState, lock }
       else if (effect.fence !== undefined && effect.fence > keyState.fence) {
         hasEffect = true
-        keyState = { ...keyState, fence: effect.fence, isFenceInherited: false }
+        keyState = { ...keyState, fence: effect.fence, owner: undefined }
       }
       if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
         done.push({ token: first!, at, result: resultToKeep(task, result, stamp) })
@@ -300,18 +310,20 @@ export function advance(input: AdvanceInput): Advance {
     if (outcomes.length > 0 && shouldContinue?.() === false) break
     outcomes.push(carryOut(task, stampBefore(last, tasks.length - 1 - outcomes.length)))
   }
-  const { changed, fence, isFenceInherited, lock } = keyState
+  const { changed, fence, owner, precedence, lock } = keyState
   const isChanged = keyState.value !== undefined && changed !== before.changed
   const value = (isChanged && input.toStored?.(keyState.value!)) || keyState.value
   invariant(hasEffect || changed === before.changed, 'a key without a change keeps its stamp')
   invariant(hasEffect || (fence === before.fence && lock === held), 'only effects change a key')
+  invariant(owner === undefined || fence !== NEVER, 'only a key with a fence has an owner')
+  invariant(precedence === undefined || momentOf(precedence) <= at, 'a precedence lies in the past')
   const isWaiting = outcomes.length > 0 && outcomes.every(({ state }) => state === 'locked')
   // A plain write that has come since the lock must stay above it, so only the operation that ends
   // the transaction writes the next cell.
   if (isWaiting || (lock !== undefined && lock === held && held.isOverwritten)) {
     return { cell: undefined, outcomes, hasEffect: false }
   }
-  const record = { changed, since, fence, isFenceInherited, lock, done }
+  const record = { changed, since, fence, owner, precedence, lock, done }
   const cell = makeSerialCell({
     key,
     value: value?.bytes,
@@ -336,18 +348,20 @@ export function advance(input: AdvanceInput): Advance {
 
 /** A key keeps its fence when it is deleted, so that it still refuses older tokens. */
 function afterWrite(
+  key: Buffer,
   before: KeyState,
-  { next, fence: token }: Effect,
+  { next = null, fence: token, owner, yields }: Effect,
   changed: StampText,
   lock: HeldLock | undefined,
 ): KeyState {
-  const value = next ?? undefined
-  const fence = token ?? before.fence
-  const keepsFence = token === undefined && fence !== NEVER && value !== undefined
-  const isFenceInherited =
-    keepsFence &&
-    (before.value === undefined || isDeletedRow(before.value) || before.isFenceInherited === true)
-  return { value, changed, fence, isFenceInherited, lock }
+  return {
+    value: next ?? undefined,
+    changed,
+    fence: token ?? before.fence,
+    owner: owner ?? ownerAfter(key, before, next, token),
+    precedence: yields === true ? (before.precedence ?? before.changed) : undefined,
+    lock,
+  }
 }
 
 /**
@@ -378,11 +392,11 @@ function stampBefore(last: StampText, others: number): StampText {
 /** The state of a key for a caller that only reads. */
 export function keyStateOf(newest: Buffer | undefined, wallMs: number): KeyState {
   const hasRecord = newest !== undefined && isSerial(newest, 0)
-  const { changed, fence, isFenceInherited, lock } = hasRecord
+  const { changed, fence, owner, precedence, lock } = hasRecord
     ? serialStateOf(newest, 0)
     : recordBefore(newest, NEVER)
   const held = lock && heldLock(lock, false)
-  return { value: liveValue(newest, wallMs), changed, fence, isFenceInherited, lock: held }
+  return { value: liveValue(newest, wallMs), changed, fence, owner, precedence, lock: held }
 }
 
 export function heldLock({ transaction, recordKey }: KeyLock, isOverwritten: boolean): HeldLock {
@@ -418,7 +432,7 @@ function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | unde
 }
 
 function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord {
-  const { changed, fence, isFenceInherited, lock, done } = record
+  const { changed, fence, owner, precedence, lock, done } = record
   if (done.length === 0) return record
   const oldestMs = Math.max(0, msOf(at) - REMEMBERED_MS)
   // The oldest are first.
@@ -427,13 +441,13 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   if (from > 0 && isAllPlain(record)) {
     // The oldest write that is kept stands for a plain cell, so plain writes can still be repeated.
     const plain = done.slice(Math.min(from, done.length - 1))
-    return { changed, since: plain[0]!.at, fence, isFenceInherited, lock, done: plain }
+    return { changed, since: plain[0]!.at, fence, owner, precedence, lock, done: plain }
   }
   const last = done[from - 1]
   invariant(done.length - from <= max, 'a record is bounded')
   const kept = from === 0 ? done : done.slice(from)
   const since = last !== undefined && last.at > record.since ? last.at : record.since
-  return { changed, since, fence, isFenceInherited, lock, done: kept }
+  return { changed, since, fence, owner, precedence, lock, done: kept }
 }
 
 function msOf(moment: Moment): number {

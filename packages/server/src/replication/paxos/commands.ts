@@ -4,6 +4,7 @@ import {
   type CounterTerms,
   HEADER_KIND,
   HeaderField,
+  isLeased,
   type SerialAnswer,
   type SerialCommand,
   type SerialCondition,
@@ -21,7 +22,15 @@ export type KeyCommand = Exclude<SerialCommand, { readonly do: 'outcome' | 'line
 export function perform(command: KeyCommand, keyState: KeyState, stamp: StampText): Effect {
   const { value } = keyState
   const done: SerialAnswer = { applied: true, stamp }
+  const listing = 'when' in command ? command.when?.unlessLeased : undefined
+  if (listing !== undefined && isLeased(keyState, listing)) {
+    return { result: { applied: false, isLeased: true } satisfies SerialAnswer }
+  }
   switch (command.do) {
+    case 'check':
+      return {
+        result: { applied: value !== undefined, stamp: keyState.changed } satisfies SerialAnswer,
+      }
     case 'get':
       return { result: found(keyState, value !== undefined) }
     case 'set': {

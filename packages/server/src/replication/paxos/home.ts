@@ -9,11 +9,11 @@ import {
   errorToWire,
   isHomeIn,
   keyspaceNumber,
+  precedenceOf,
   type ReplicaQuorum,
   type Scheme,
   type StampText,
   stampText,
-  versionOf,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
@@ -56,8 +56,8 @@ import { Turns } from './turns'
  * keep the two kinds of operations in order for their clients:
  *
  * 1. Before an atomic operation, its node reads the keys at the client's level, and sends the
- *    newest plain cells along. The home applies each under its own stamp, if it is newer than the
- *    key's last change (`Task.plain`). Otherwise `SET` and then `EXPIRE` would find no key.
+ *    newest plain cells along. The home applies each as if it had come in time, if it is above the
+ *    key's precedence (`Task.plain`). Otherwise `SET` and then `EXPIRE` would find no key.
  * 2. The decided cells come back with the answer, and are stored at the client's level before the
  *    client gets it. Otherwise `GET` after `INCR` would return the old number.
  * 3. A replica outside the home refuses an atomic cell that would hide its plain one
@@ -454,7 +454,7 @@ export class Home {
     const key = cellKey(plain, 0)
     const stamp = stampText(plain, CELL_STAMP_AT)
     const agreed = (await serial.lookUpCell(key, deadlineMs))?.cell
-    if (agreed !== undefined && versionOf(agreed, 0) >= stamp) return
+    if (agreed !== undefined && precedenceOf(agreed, 0) >= stamp) return
     await serial.run(key, () => ({ result: null }), deadlineMs, { plain })
   }
 

@@ -8,6 +8,7 @@ import {
   cellKey,
   isSerial,
   type NodeCause,
+  precedenceOf,
   type StampText,
   stampText,
   versionOf,
@@ -65,7 +66,7 @@ export class OutsideReplicas {
     let isFound = false
     await this.askUntilMet(key, ConsistencyLevel.LOCAL_QUORUM, deadlineMs, async (peer, look) => {
       const { cell } = await peer.look(look)
-      isFound ||= cell !== undefined && isSerial(cell, 0) && versionOf(cell, 0) >= since
+      isFound ||= cell !== undefined && isSerial(cell, 0) && precedenceOf(cell, 0) >= since
     })
     return isFound
   }
@@ -96,7 +97,7 @@ export class OutsideReplicas {
         refusal = error
       }
       const held = (await peer.look(look)).cell
-      if (held !== undefined && versionOf(held, 0) >= versionOf(cell, 0)) return
+      if (held !== undefined && isAtLeastAsNew(held, cell)) return
       const message = `a repair cutoff or a promise is above ${stampText(cell, CELL_STAMP_AT)}`
       throw refusal ?? new CassioError('CASSIO_STAMP_OLD', message)
     })
@@ -136,4 +137,9 @@ export class OutsideReplicas {
       await sleep(timers, Math.min(leftMs(), backoffMs(attempts, REST_MS_MIN, REST_MS_MAX)))
     }
   }
+}
+
+/** A plain write to which `cell` yields is the newer one, although its version is lower. */
+function isAtLeastAsNew(held: Buffer, cell: Buffer): boolean {
+  return versionOf(held, 0) >= versionOf(cell, 0) || precedenceOf(held, 0) > precedenceOf(cell, 0)
 }

@@ -1,8 +1,14 @@
-import { CELL_STAMP_AT, compareStamps, isSerial, stampText, versionOf } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  compareStamps,
+  isSerial,
+  precedenceOf,
+  stampText,
+} from '@cassiopeia/protocol'
 
 /** Whether `cell`, an atomic one, has a higher stamp than a plain one, and an older value. */
 export function hides(cell: Buffer, at: number, held: Buffer, heldAt: number): boolean {
   if (isSerial(held, heldAt)) return false
   if (compareStamps(held, heldAt + CELL_STAMP_AT, cell, at + CELL_STAMP_AT) >= 0) return false
-  return versionOf(cell, at) < stampText(held, heldAt + CELL_STAMP_AT)
+  return precedenceOf(cell, at) < stampText(held, heldAt + CELL_STAMP_AT)
 }

@@ -24,8 +24,9 @@ import type { Effect, KeyState } from '../paxos/advance'
  * needs only that one's home. Others have it in keyspace 0.
  *
  * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. A value is null for a
- * delete, and otherwise [bytes, kind, expiry]. The renewal is optional: [transaction, count]. Nodes
- * of earlier releases ignore it, and drop it when they write the record.
+ * delete, and otherwise [bytes, kind, expiry], followed by true if it `isDeletion`. The renewal is
+ * optional: [transaction, count]. Nodes of earlier releases ignore both, and drop them when they
+ * write the record.
  */
 export interface TransactionRecord {
   /**
@@ -47,7 +48,7 @@ export interface KeyWrite {
   readonly value: StoredValue | null
 }
 
-type PackedWrite = readonly [Buffer, null | readonly [Buffer, ValueKind, number]]
+type PackedWrite = readonly [Buffer, null | readonly [Buffer, ValueKind, number, true?]]
 
 const EMPTY: TransactionRecord = { barred: NEVER, transaction: NO_STAMP, writes: [] }
 
@@ -75,8 +76,8 @@ export function decodeRecord({
     renewal,
     writes: writes.map(([key, given]) => {
       if (given === null) return { key, value: null }
-      const [bytes, kind, expiryMs] = given
-      return { key, value: { bytes, kind, expiryMs } }
+      const [bytes, kind, expiryMs, isDeletion] = given
+      return { key, value: { bytes, kind, expiryMs, ...(isDeletion && { isDeletion }) } }
     }),
   }
 }
@@ -145,7 +146,9 @@ export function writesBytes(writes: readonly KeyWrite[]): number {
 
 function recordValue({ barred, transaction, writes, renewal }: TransactionRecord): StoredValue {
   const packed = writes.map(({ key, value }): PackedWrite => {
-    return [key, value && [value.bytes, value.kind, value.expiryMs]]
+    if (value === null) return [key, null]
+    const { bytes, kind, expiryMs, isDeletion } = value
+    return [key, isDeletion === true ? [bytes, kind, expiryMs, true] : [bytes, kind, expiryMs]]
   })
   const bytes = pack([barred, transaction, packed, ...(renewal === undefined ? [] : [renewal])])
   return { bytes, kind: ValueKind.messagePack, expiryMs: 0 }

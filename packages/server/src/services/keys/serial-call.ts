@@ -53,7 +53,8 @@ export async function answerSerial(
   const parsed = parseParams(notDone)
   const params = options.isFirst ? { ...parsed, ...options.keyspaces.forwarded } : parsed
   const { key, command } = params
-  if (options.isReadOnly && options.isFirst && command.do !== 'get') throw readOnlyError()
+  const isRead = command.do === 'get' || command.do === 'check'
+  if (options.isReadOnly && options.isFirst && !isRead) throw readOnlyError()
   if (command.do === 'set') {
     checkSizes(key, command.value.bytes, command.value.kind, options.valueBytesMax)
   }
@@ -121,7 +122,8 @@ async function carryOut(
     // false.
     const isConditional =
       command.do === 'count' || ('when' in command && command.when !== undefined)
-    const mayBeIdle = isConditional && !isRepeat
+    // A higher fence is a change without a new value, which `runUnlessIdle` would not notice.
+    const mayBeIdle = isConditional && !isRepeat && command.do !== 'fence'
     const run = mayBeIdle ? 'runUnlessIdle' : 'run'
     answer = (await serial[run](key, operation, deadlineMs, name)) as SerialAnswer
   }
@@ -174,6 +176,7 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
   switch (command?.do) {
     case 'get':
       return true
+    case 'check':
     case 'del':
       return isCondition(command.when)
     case 'set':
@@ -181,7 +184,7 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
     case 'line':
       return Buffer.isBuffer(command.edit)
     case 'fence':
-      return isFence(command.fence)
+      return isFence(command.fence) && isCondition(command.when)
     case 'outcome':
       return isStamp(command.token)
     case 'increment':
@@ -198,11 +201,13 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
 }
 
 function isCondition(when: unknown): boolean {
-  const { isThere, stamp, fence } = (when ?? {}) as Record<string, unknown>
+  const { isThere, stamp, fence, unlessLeased = [] } = (when ?? {}) as Record<string, unknown>
   return (
     (isThere === undefined || typeof isThere === 'boolean') &&
     (stamp === undefined || isStamp(stamp)) &&
-    (fence === undefined || isFence(fence))
+    (fence === undefined || isFence(fence)) &&
+    Array.isArray(unlessLeased) &&
+    unlessLeased.every(isFence)
   )
 }
 

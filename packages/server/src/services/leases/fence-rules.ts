@@ -1,15 +1,28 @@
-import { isDeletedRow, type Moment, type StampText, type StoredValue } from '@cassiopeia/protocol'
+import {
+  isDeletedRow,
+  isLeased,
+  type Moment,
+  type StampText,
+  type StoredValue,
+} from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../../replication/paxos/advance'
 
 /**
  * What a session of a lease may do to a key. Each rule runs inside an atomic operation on the key.
  * Pure.
  *
- * A session has an even fence F, and writes its keys with it. So a value belongs to the session
- * exactly while the key's fence is F and not inherited: another lease or a lock's holder raises the
- * fence, a plain write discards it, and a write that creates the deleted key anew inherits it. The
- * end of the session leaves F + 1, which is above every write of the session and below the fence of
- * any later session.
+ * A session has an even fence F, and writes its keys with it. `key-owner.ts` says how long a value
+ * belongs to the session. The end of the session leaves F + 1, which is above every write of the
+ * session and below the fence of any later session.
+ *
+ * Another datacenter may have acknowledged a plain write that the home has not seen. That write has
+ * taken the key from the lease. So the end and a rewrite, which no client has asked for, yield to
+ * it (`Effect.yields`), as an expiry does.
+ *
+ * Rejected: to give the tombstone the stamp of the value that it ends. Watches and mirrors, also
+ * those of released SDKs, expect a change to have a recent stamp.
+ *
+ * `hasOwners` says whether the cluster has `FeatureLevel.leaseOwners`.
  */
 export const FenceRules = {
   /**
@@ -31,8 +44,15 @@ export const FenceRules = {
    * A write of the holder. A delete stores its fence even if the key has no value. The result is
    * whether the write was applied.
    */
-  write(keyState: KeyState, fence: Moment, next: StoredValue | null): Effect {
-    return keyState.fence > fence ? { result: false } : { next, fence, result: true }
+  write(
+    keyState: KeyState,
+    fence: Moment,
+    next: StoredValue | null,
+    { hasOwners, isRewrite }: { readonly hasOwners: boolean; readonly isRewrite: boolean },
+  ): Effect {
+    if (keyState.fence > fence) return { result: false }
+    if (!hasOwners) return { next, fence, result: true }
+    return { next, fence, ...(next && { owner: 'lease' }), yields: isRewrite, result: true }
   },
 
   /**
@@ -45,13 +65,14 @@ export const FenceRules = {
    * @param own The fences of the sessions in the lease's record.
    */
   isOfAnother(
-    { value, fence, isFenceInherited = false }: KeyState,
+    key: Buffer,
+    { value, fence, owner }: KeyState,
     own: readonly Moment[],
     firstFence: Moment,
     isRewrite: boolean,
   ): boolean {
-    if (value === undefined || isDeletedRow(value)) return false
-    if (isFenceInherited) return isRewrite
+    if (value === undefined || isDeletedRow(key, value)) return false
+    if (owner === 'none') return isRewrite
     return !own.includes(fence) && (isRewrite || fence > firstFence)
   },
 
@@ -60,21 +81,23 @@ export const FenceRules = {
    * operations of other clients keep the fence, so writing the remembered value would undo them.
    * @param earlier The fences of this holder's sessions.
    */
-  keptValue({ value, fence }: KeyState, earlier: readonly Moment[]): StoredValue | undefined {
-    if (value === undefined || isDeletedRow(value)) return undefined
+  keptValue(key: Buffer, keyState: KeyState, earlier: readonly Moment[]): StoredValue | undefined {
+    const { value, fence } = keyState
+    if (value === undefined || isDeletedRow(key, value)) return undefined
     return earlier.includes(fence) ? value : undefined
   },
 
   /**
-   * The end of a session. A key without a value gets a tombstone, too: it refuses a write that is
-   * still in flight. The value of another writer must keep its fence, so such a write can still
+   * The end of a session. A key without a value gets the higher fence, too: it refuses a write that
+   * is still in flight. The value of another writer must keep its fence, so such a write can still
    * replace it. Keepers therefore apply this rule again when no write can be in flight any more.
    * The result is whether a value was deleted.
    */
-  end({ value, fence: found, isFenceInherited }: KeyState, fence: Moment): Effect {
-    const isOfAnother = value !== undefined && (found < fence || isFenceInherited === true)
-    if (found > fence || isOfAnother) return { result: false }
-    return { next: null, fence: FenceRules.afterEnd(fence), result: value !== undefined }
+  end(keyState: KeyState, fence: Moment, hasOwners: boolean): Effect {
+    const ended = FenceRules.afterEnd(fence)
+    if (keyState.value === undefined) return { fence: ended, result: false }
+    if (keyState.fence !== fence || !isLeased(keyState, [fence])) return { result: false }
+    return { next: null, fence: ended, yields: hasOwners, result: true }
   },
 }
 

@@ -15,6 +15,8 @@ import {
   type LeaseWriteParams,
   type ListedLease,
   leaseHeldError,
+  momentOf,
+  type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
@@ -111,7 +113,7 @@ export class LeaseCalls {
     const visit = { level: levelIn(params), deadlineMs: untilMs, mayRunElsewhere: true }
     if (method === 'lease-release') {
       const changedBy = (deleted: unknown) => deleted as Buffer[]
-      // The home would delete a key whose plain write it has not got yet.
+      // The home would delete a key whose plain write it has not got yet, at least until it does.
       const isLocal = isLocalLevel(visit.level) && !isAtHome(node.view, recordKey)
       const held = isLocal ? await this.firstKeysOf(parseSessionParams(params), untilMs) : []
       await store.serial.runFor({ ...visit, keys: [recordKey, ...held], changedBy }, inHome)
@@ -206,9 +208,11 @@ export class LeaseCalls {
     const { store, node } = this
     const { fence, writes, token, firstFence, isRepeat = false } = params
     const record = await this.listKeys(params, deadlineMs, user)
+    const listedAt = momentOf(store.serial.newToken())
     const own = record.map((session) => session.fence)
     const holder = holderOf(heldSession(record)!)
     const earlier = record.filter((each) => holderOf(each) === holder).map((each) => each.fence)
+    const { hasOwners } = store
     const fenced: number[] = []
     const options = { tokens: [token], isRepeat }
     const write = async (
@@ -217,18 +221,24 @@ export class LeaseCalls {
     ) => {
       const next = value && expiringWithoutDefault(value, node.wallMs())
       const withinQuota = (keyState: KeyState, stored: StoredValue | null) => {
-        const effect = FenceRules.write(keyState, fence, stored)
+        const effect = FenceRules.write(keyState, fence, stored, { hasOwners, isRewrite })
         node.coordinator.shared.keyspaces.checkGrowth(key, effect.next, keyState.value)
         return effect
       }
-      const operation = (keyState: KeyState) => {
+      const operation = (keyState: KeyState, stamp: StampText) => {
+        // The ballot of a busy key was promised ahead. A restore relies on a key being listed
+        // before the stamp of its first write.
+        if (keyState.fence !== fence && momentOf(stamp) < listedAt) return { result: 'again' }
         if (firstFence === undefined) return withinQuota(keyState, next)
-        if (FenceRules.isOfAnother(keyState, own, firstFence, isRewrite)) return { result: false }
-        const kept = wasStored ? FenceRules.keptValue(keyState, earlier) : undefined
+        if (FenceRules.isOfAnother(key, keyState, own, firstFence, isRewrite))
+          return { result: false }
+        const kept = wasStored ? FenceRules.keptValue(key, keyState, earlier) : undefined
         return withinQuota(keyState, kept ?? next)
       }
-      if ((await store.serial.run(key, operation, deadlineMs, options)) === false)
-        fenced.push(index)
+      let result: unknown = 'again'
+      while (result === 'again')
+        result = await store.serial.run(key, operation, deadlineMs, options)
+      if (result === false) fenced.push(index)
     }
     const limit = Math.min(writes.length, WRITES_OF_ONE_CALL)
     const errors = await forEachLimited(writes.values(), limit, (each, index) =>

@@ -6,6 +6,7 @@ import {
   cellKey,
   cellSize,
   cellValue,
+  FeatureLevel,
   inKeyspace,
   type Moment,
   type PackedScanPage,
@@ -56,6 +57,11 @@ export class LeaseStore {
     readonly serial: SerialService,
     readonly keyspaceId: number,
   ) {}
+
+  /** Whether cells may have an owner and a precedence. */
+  get hasOwners(): boolean {
+    return this.node.features.has(FeatureLevel.leaseOwners)
+  }
 
   /** Puts a hidden key of `lease-record.ts` into this keyspace. */
   whole(key: Buffer): Buffer {

@@ -1,0 +1,192 @@
+import type { CassioClient, WriteOptions, WriteReceipt } from '@cassiopeia/client'
+import {
+  type CassioError,
+  FeatureLevel,
+  featureLevelOf,
+  formatStamp,
+  type Moment,
+  type SerialAnswer,
+  type SerialCommand,
+  type SerialCondition,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
+import { controlOf } from '../common/control'
+import { addSessions, LEASE_RECORDS, type Sessions } from '../contents/sessions'
+import type { Target } from './target'
+
+/**
+ * Keeps a restore away from the keys that leases hold in one keyspace, also from those that they
+ * take meanwhile. A change is made in the first of these ways that succeeds:
+ *
+ * 1. As a plain write with an early stamp. The guard asks for a time that all nodes have passed,
+ *    and then reads which keys the leases list. A lease lists a key before it stamps its first
+ *    write. So if the key is not listed, any write of a lease has a later stamp, and wins. This
+ *    fails if the key has changed since that time, or if repair has passed it. Only root can read
+ *    the lists.
+ * 2. As an atomic operation with the condition `unlessLeased`. It costs a round of Paxos.
+ * 3. Below `FeatureLevel.leaseOwners`, as a plain write after a new look at the lists. A lease can
+ *    still take the key between the two.
+ *
+ * Every method makes one attempt, which may be repeated.
+ */
+
+/** The early stamp is this much older still, for a node with a slow clock that did not answer. */
+const EARLY_MS = 5_000
+/** The lists are read again after this time. That takes a scan of all partitions. */
+const LISTS_MS = 30_000
+/** They are read sooner after an early stamp was refused as too old, but no more often than this. */
+const LISTS_MS_MIN = 2_000
+const NO_SESSIONS: readonly Moment[] = Object.freeze([])
+
+interface Lists {
+  /** When the reading began, by the monotonic clock. */
+  readonly beganMs: number
+  /** Leases write the keys that are not listed only with stamps after this time. */
+  readonly timestamp: number
+  /** The fences of the sessions that list a key, by the key as latin1. */
+  readonly sessions: ReadonlyMap<string, readonly Moment[]>
+}
+
+/** The ways to make one change. */
+export interface GuardedChange {
+  /** Way 1. Undefined if the change cannot be a plain write. */
+  readonly early: ((options: Pick<WriteOptions, 'timestamp'>) => Promise<WriteReceipt>) | undefined
+  /** Way 2. */
+  atomic(when: Pick<SerialCondition, 'unlessLeased'>): Promise<SerialAnswer>
+  /** Way 3. */
+  unguarded(): Promise<unknown>
+}
+
+export interface KeyOwnership {
+  readonly isLeased: boolean
+  /** The key is known to have no value. */
+  readonly isMissing: boolean
+  /** The stamp of the key's last change, if it is not leased. Undefined below the level. */
+  readonly stamp?: string | undefined
+}
+
+/** See the top of this file. */
+export class LeaseGuard {
+  private lists: Promise<Lists> | undefined
+  private listsMs = LISTS_MS
+
+  /** @param readsLists Whether the user is root, and the keyspace exists. */
+  constructor(
+    private readonly target: Target,
+    private readonly client: CassioClient,
+    private readonly readsLists: boolean,
+  ) {}
+
+  /** @returns false if a lease holds the key, which then stays as it is. */
+  async change(key: Buffer, { early, atomic, unguarded }: GuardedChange): Promise<boolean> {
+    const lists = await this.recentLists()
+    if (early !== undefined && lists !== undefined && sessionsOf(lists, key).length === 0) {
+      const receipt = await early({ timestamp: lists.timestamp }).catch(this.ifStampRefused)
+      if (receipt?.superseded === false) return true
+      if (!this.hasOwners) await this.listsSince(this.nowMs())
+    }
+    if (this.hasOwners) {
+      if ((await atomic({ unlessLeased: sessionsOf(lists, key) })).isLeased === true) return false
+      // Only the home has decided. A read repairs the replicas that its level needs elsewhere.
+      const { request } = this.target
+      if (request.consistency === 'EACH_QUORUM') await this.client.has(key, request)
+      return true
+    }
+    if ((await this.inspect(key)).isLeased) return false
+    await unguarded()
+    return true
+  }
+
+  /** Deletes a key. @returns false if a lease holds it. */
+  del(key: Buffer): Promise<boolean> {
+    const { client } = this
+    const { request } = this.target
+    return this.change(key, {
+      early: (stamp) => client.del(key, { ...request, ...stamp }),
+      atomic: (when) => this.run(key, { do: 'del', when }),
+      unguarded: () => client.del(key, request),
+    })
+  }
+
+  /** For counting: it asks only about listed keys, so it misses those that were taken just now. */
+  async isLeased(key: Buffer): Promise<boolean> {
+    const isListed = sessionsOf(await this.recentLists(), key).length > 0
+    return isListed && (await this.inspect(key)).isLeased
+  }
+
+  /** Below the level, every listed key that has a value counts as leased. */
+  async inspect(key: Buffer): Promise<KeyOwnership> {
+    const unlessLeased = sessionsOf(await this.recentLists(), key)
+    if (!this.hasOwners) {
+      if (unlessLeased.length === 0) return { isLeased: false, isMissing: false }
+      const isThere = await this.client.has(key, this.target.request)
+      return { isLeased: isThere, isMissing: !isThere }
+    }
+    const answer = await this.run(key, { do: 'check', when: { unlessLeased } })
+    if (answer.isLeased === true) return { isLeased: true, isMissing: false }
+    const stamp = formatStamp(Buffer.from(answer.stamp!, 'hex'), 0)
+    return { isLeased: false, isMissing: !answer.applied, stamp }
+  }
+
+  run(key: Buffer, command: SerialCommand): Promise<SerialAnswer> {
+    return controlOf(this.client).serial(key, command, this.target.request)
+  }
+
+  private get hasOwners(): boolean {
+    return featureLevelOf(this.client.clusterMap()) >= FeatureLevel.leaseOwners
+  }
+
+  private readonly ifStampRefused = (error: CassioError): undefined => {
+    if (error.code === 'CASSIO_STAMP_OLD') this.listsMs = LISTS_MS_MIN
+    else if (error.code !== 'CASSIO_STAMP_AHEAD') throw error
+    return undefined
+  }
+
+  private recentLists(): Promise<Lists | undefined> {
+    return this.listsSince(this.nowMs() - this.listsMs)
+  }
+
+  /** Returns lists whose reading began at this time or later. Callers share each reading. */
+  private async listsSince(sinceMs: number): Promise<Lists | undefined> {
+    if (!this.readsLists) return undefined
+    for (;;) {
+      this.lists ??= this.readLists()
+      const reading = this.lists
+      let lists: Lists | undefined
+      try {
+        lists = await reading
+        if (lists.beganMs >= sinceMs) return lists
+      } finally {
+        const isUseless = lists === undefined || lists.beganMs < sinceMs
+        if (isUseless && this.lists === reading) this.lists = undefined
+      }
+    }
+  }
+
+  private async readLists(): Promise<Lists> {
+    const { target, client } = this
+    const beganMs = this.nowMs()
+    const timestamp = (await target.stampTimeMs()) - EARLY_MS
+    const byFence: Sessions = new Map()
+    const options = { ...target.request, prefix: LEASE_RECORDS, keyEncoding: 'buffer' } as const
+    for await (const { value } of client.scan<Buffer>(options)) addSessions(byFence, value)
+    const sessions = new Map<string, Moment[]>()
+    for (const [fence, keys] of byFence) {
+      for (const key of keys) {
+        const name = withoutKeyspace(Buffer.from(key, 'latin1')).toString('latin1')
+        sessions.set(name, [...(sessions.get(name) ?? []), fence])
+      }
+    }
+    this.listsMs = LISTS_MS
+    return { beganMs, timestamp, sessions }
+  }
+
+  private nowMs(): number {
+    return this.target.ports.clock.monotonicMs()
+  }
+}
+
+function sessionsOf(lists: Lists | undefined, key: Buffer): readonly Moment[] {
+  if (lists === undefined || lists.sessions.size === 0) return NO_SESSIONS
+  return lists.sessions.get(key.toString('latin1')) ?? NO_SESSIONS
+}

@@ -1,0 +1,49 @@
+import { isDeletedRow } from '../values/deleted-row'
+import type { StoredValue } from '../values/value'
+import { type KeyOwner, type Moment, NEVER } from './serial-record'
+
+/**
+ * Decides whether a value belongs to a lease. Rounds, keepers and backups all use these rules.
+ *
+ * | the cell's owner | who has written the value | it belongs to |
+ * | --- | --- | --- |
+ * | 'lease' | a lease, from `FeatureLevel.leaseOwners` on | the session with the key's fence |
+ * | 'none' | a writer without a token, after a delete | no lease |
+ * | not stored | any other writer | the session with the key's fence, if that lists the key |
+ *
+ * The last row is that of leases below the level, and of clients that give a lease's fence as their
+ * token, as an import does. A change without a token keeps the owner.
+ */
+
+/** The parts of a key's state that say who owns it. */
+export interface Ownership {
+  readonly value: StoredValue | undefined
+  readonly fence: Moment
+  readonly owner?: KeyOwner | undefined
+}
+
+/** @param listing The fences of the sessions that list the key. */
+export function isLeased({ value, fence, owner }: Ownership, listing: readonly Moment[]): boolean {
+  if (value === undefined) return false
+  return owner === undefined ? listing.includes(fence) : owner === 'lease'
+}
+
+/**
+ * Returns the owner after a write that is not a lease's own.
+ * @param next Null: the key is deleted.
+ * @param token The write's fencing token, if it has one.
+ */
+export function ownerAfter(
+  key: Buffer,
+  { value, fence, owner }: Ownership,
+  next: StoredValue | null,
+  token?: Moment,
+): KeyOwner | undefined {
+  if (next === null || fence === NEVER) return undefined
+  if (token !== undefined) {
+    return token === fence && value !== undefined && owner === 'lease' ? owner : undefined
+  }
+  if (value === undefined || next.isDeletion === true) return 'none'
+  // Nodes below the level do not say that a write is a deletion.
+  return owner ?? (isDeletedRow(key, value) ? 'none' : undefined)
+}
