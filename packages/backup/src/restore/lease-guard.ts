@@ -34,7 +34,7 @@ import type { Target } from './target'
 const EARLY_MS = 5_000
 /** The lists are read again after this time. That takes a scan of all partitions. */
 const LISTS_MS = 30_000
-/** They are read sooner after an early stamp was refused as too old, but no more often than this. */
+/** They are read again after this time if an early stamp was refused as too old. */
 const LISTS_MS_MIN = 2_000
 const NO_SESSIONS: readonly Moment[] = Object.freeze([])
 
@@ -87,9 +87,7 @@ export class LeaseGuard {
     }
     if (this.hasOwners) {
       if ((await atomic({ unlessLeased: sessionsOf(lists, key) })).isLeased === true) return false
-      // Only the home has decided. A read repairs the replicas that its level needs elsewhere.
-      const { request } = this.target
-      if (request.consistency === 'EACH_QUORUM') await this.client.has(key, request)
+      await this.syncDatacenters(key)
       return true
     }
     if ((await this.inspect(key)).isLeased) return false
@@ -103,7 +101,7 @@ export class LeaseGuard {
     const { request } = this.target
     return this.change(key, {
       early: (stamp) => client.del(key, { ...request, ...stamp }),
-      atomic: (when) => this.run(key, { do: 'del', when }),
+      atomic: (when) => this.syncDatacenters(key).then(() => this.run(key, { do: 'del', when })),
       unguarded: () => client.del(key, request),
     })
   }
@@ -122,6 +120,7 @@ export class LeaseGuard {
       const isThere = await this.client.has(key, this.target.request)
       return { isLeased: isThere, isMissing: !isThere }
     }
+    await this.syncDatacenters(key)
     const answer = await this.run(key, { do: 'check', when: { unlessLeased } })
     if (answer.isLeased === true) return { isLeased: true, isMissing: false }
     const stamp = formatStamp(Buffer.from(answer.stamp!, 'hex'), 0)
@@ -130,6 +129,15 @@ export class LeaseGuard {
 
   run(key: Buffer, command: SerialCommand): Promise<SerialAnswer> {
     return controlOf(this.client).serial(key, command, this.target.request)
+  }
+
+  /**
+   * Atomic operations see and change only the home. A read at EACH_QUORUM repairs the replicas, so
+   * it brings the writes of other datacenters there, and the home's decisions to them.
+   */
+  private async syncDatacenters(key: Buffer): Promise<void> {
+    const { request } = this.target
+    if (request.consistency === 'EACH_QUORUM') await this.client.has(key, request)
   }
 
   private get hasOwners(): boolean {

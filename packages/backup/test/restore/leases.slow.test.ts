@@ -96,7 +96,7 @@ test.each([FeatureLevel.leaseOwners - 1, FeatureLevel.leaseOwners])(
   },
 )
 
-test('restore: a client has taken a listed key from its lease: it is data like any other', async () => {
+test('restore: a client has taken a listed key from its lease: it counts as data', async () => {
   await using site = await Site.start(4, {})
   const { client } = site
   const lease = await site.run(client.lease('worker'))
@@ -163,7 +163,7 @@ test.each([
   },
 )
 
-test('restore: a lease takes a key just before the commit of its collection: it stays', async () => {
+test('restore: a lease takes a key before the commit of its collection: it stays', async () => {
   await using site = await Site.start(6, {})
   const { client } = site
   await site.run(async () => {
@@ -185,4 +185,28 @@ test('restore: a lease takes a key just before the commit of its collection: it 
   })
   expect((await site.restore()).changes.leftOut.held).toBe(1)
   expect(await site.run(client.get('list'))).toBe('live')
+})
+
+test('restore: a key has not reached the home: it counts as data, and is deleted', async () => {
+  const node = { hintBytesMax: 0, antiEntropy: false }
+  await using site = await Site.start(7, { datacenters: { east: 1, west: 1 }, latencyMs: 5, node })
+  const { cluster } = site
+  const west = await site.clientIn('west')
+  const local = { consistency: 'LOCAL_QUORUM' } as const
+  const writeDuringCut = async (key: string) => {
+    cluster.cutDatacenter('west')
+    await cluster.advance(15_000)
+    // The stamp is too recent for a plain delete with an early one.
+    const timestamp = Math.floor(cluster.node(0).wallMs()) + 4_000
+    await site.run(west.set(key, 1, { ...local, timestamp }))
+    cluster.heal()
+    await cluster.advance(6_000)
+    expect(await site.run(site.client.has(key, { consistency: 'QUORUM' }))).toBe(false)
+  }
+  await site.backUp()
+  await writeDuringCut('first')
+  expect((await site.restore({ confirm: async () => false })).outcome).toBe('declined')
+  await writeDuringCut('second')
+  await site.restore({ prefix: Buffer.from('s') })
+  expect(await site.run(west.has('second', local))).toBe(false)
 })
