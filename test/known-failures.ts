@@ -45,17 +45,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     symptom: /Expected: < 1\.5\s+Received: +1\.[5-8]/,
     cause: 'The SDK sends late writes again, and the nodes do them twice.',
   },
-  {
-    file: 'packages/server/test/replication/transactions/keyspaces.slow.test.ts',
-    test: 'transactions: forwarded within the home, with an undeclared key of another home: a local read sees it',
-    seed: 1,
-    symptom: /Expected: "1"\s+Received: null/,
-    cause:
-      'All declared keys are at home, so `OtherNodes.askMeetingNode` forwards a contended ' +
-      'transaction without `Home.visit`. `changedBy` in `KeyService.transact` then returns no ' +
-      'keys, and no node applies rule 2 of paxos/home.ts to the undeclared one. A read at ' +
-      'LOCAL_QUORUM misses the change until the decided cell has spread.',
-  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {

@@ -3,6 +3,7 @@ import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Visit } from '../../replication/paxos/home'
+import { changedIn } from '../../replication/paxos/home-call'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { NotForwarded } from '../../replication/transactions/forwarding'
 
@@ -49,14 +50,15 @@ export class OtherNodes {
     // transactions.
     if (node?.knowsGroups !== true) return undefined
     if (!node.hasBudgetFor(bytes)) return undefined
-    const leftMs = deadlineMs - this.nowMs()
-    if (leftMs < 1) return undefined
+    if (deadlineMs - this.nowMs() < 1) return undefined
+    const call = () => this.calls.call(node, method, params, Math.max(1, deadlineMs - this.nowMs()))
+    // Even if all known keys are at home, a script may change others that are not.
     const answer =
       home !== undefined && (leader !== undefined || home.isAnyAway(visit))
         ? home.visit(visit, (luggage) =>
             home.send(node, { ...luggage, method, params }, bytes, deadlineMs),
           )
-        : this.calls.call(node, method, params, leftMs)
+        : serial.runFor({ ...visit, changedBy: changedIn, mayRunElsewhere: true }, call)
     return answer.catch(async (error: CassioError) => {
       const { code, message, applied } = error
       if (applied === 'none' && !IN_DOUBT.has(code) && message !== ANSWER_REFUSED) {

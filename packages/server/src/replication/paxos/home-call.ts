@@ -60,6 +60,12 @@ export function parseHomeAnswer(answer: unknown): HomeAnswer {
   throw new CassioError('CASSIO_PROTOCOL', "the home's answer is malformed", { applied: 'unknown' })
 }
 
+/** Returns the keys that a forwarded call has changed, if its answer names them. */
+export function changedIn(result: unknown): readonly Buffer[] {
+  const { changed } = fieldsOf<{ readonly changed: unknown }>(result)
+  return Array.isArray(changed) ? changed.filter(isKey) : []
+}
+
 function isListOf(list: unknown, isItem: (item: unknown) => boolean): boolean {
   return Array.isArray(list) && list.every(isItem)
 }

@@ -25,6 +25,7 @@ import type { Task } from './advance'
 import { CellSpreader, SPREAD_PEERS } from './cell-spreader'
 import { DecidedCells } from './decided-cells'
 import {
+  changedIn,
   type ForwardedMethod,
   type HomeAnswer,
   type HomeCall,
@@ -408,9 +409,8 @@ export class Home {
     const next = mayPass ? nextNode(call.keys) : undefined
     if (next !== undefined) return this.ask(next, { ...call, isPassedOn: true }, deadlineMs)
     const work = async () => (method === undefined ? null : answer(method, call.params))
-    const changedBy = (result: unknown) => (result as { changed?: Buffer[] } | null)?.changed ?? []
     const isRepeat = isRepeatIn(call)
-    const done = await this.carryOut(call, { deadlineMs, isRepeat, changedBy }, work)
+    const done = await this.carryOut(call, { deadlineMs, isRepeat, changedBy: changedIn }, work)
     const [cells, left] = fitting(done.cells, CELL_BYTES_MAX)
     return { ...done, cells, left: left.map((cell) => cellKey(cell, 0)) }
   }
