@@ -10,7 +10,14 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { Entries, type Entry, EXPIRED, MISSING, nameOf, OVERHEAD_BYTES, stampOf } from './entries'
-import { type MirrorSink, type MirrorState, NEVER, type Removal, type SourceEvent } from './ports'
+import {
+  type MirrorSink,
+  type MirrorState,
+  NEVER,
+  nameOfKey,
+  type Removal,
+  type SourceEvent,
+} from './ports'
 
 /** A key that must be read. */
 export interface PendingRead {
@@ -126,6 +133,19 @@ export class MirrorCore {
       if (read.currentMs < wantedMs) read.dueMs = Math.min(read.dueMs, wantedMs)
     }
     if (!this.isDated && this.scan.startMs < wantedMs) this.hasNewGap = true
+  }
+
+  /** Whether a version may be newer than the last one that the mirror has had of its key. */
+  lacks(cell: Buffer): boolean {
+    if (!this.accepts(cellKey(cell, 0))) return false
+    const { present, gone } = this.entries
+    const name = nameOf(cell)
+    return stampOf(cell) > ((present.get(name) ?? gone.get(name))?.stamp ?? '')
+  }
+
+  /** Has a key read. The mirror becomes no fresher until it has the answer. */
+  reread(key: Buffer, nowMs: number): void {
+    if (this.accepts(key)) this.scheduleRead(nameOfKey(key), nowMs)
   }
 
   /** Takes an event of a watch on the cluster. */

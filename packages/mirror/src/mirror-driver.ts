@@ -151,6 +151,20 @@ export class MirrorDriver {
     this.requestCatchUp()
   }
 
+  /** Whether a version may be newer than the last one that the mirror has had of its key. */
+  lacks(cell: Buffer): boolean {
+    return this.core.lacks(cell)
+  }
+
+  /**
+   * Has keys of the source read, whose changes the watch may not report. The sink has the answers
+   * once it is current up to a later time than this call's.
+   */
+  reread(keys: readonly Buffer[]): void {
+    for (const key of keys) this.core.reread(key, this.nowMs())
+    if (this.isReadIdle) this.sleepers.read.wake()
+  }
+
   /** May be called twice. */
   close(error: Error = new CassioError('CASSIO_CLOSED', 'the mirror has been closed')): void {
     if (this.error !== undefined) return

@@ -1,6 +1,8 @@
+import { sleep } from '@cassiopeia/env'
 import {
   asciiUpper,
   CassioError,
+  cellKey,
   type SqlAccess,
   type SqlEvent,
   type SqlQueryAnswer,
@@ -15,6 +17,7 @@ import {
   type SqlTerms,
   type SqlWriteAnswer,
   type SqlWriteParams,
+  unpackCells,
 } from '@cassiopeia/protocol'
 import { mayReadSchema, mayReadTable, requireAccess } from './access'
 import { invalid } from './errors'
@@ -107,6 +110,29 @@ export class SqlEngine {
     return this.manager.whenReady({ tables: [], deadline }, ({ view }) =>
       after.filter((seen) => !showsWrite(view, seen)).map(({ keys }) => keys.map(([name]) => name)),
     )
+  }
+
+  /** Returns the keys of those cells that may be newer than what the view has had. */
+  async lacking(params: { readonly cells: Buffer; readonly timeoutMs: number }): Promise<Buffer[]> {
+    return this.manager.whenReady({ tables: [], deadline: this.deadlineOf(params) }, ({ view }) =>
+      unpackCells(params.cells).flatMap((cell) => (view.lacks(cell) ? [cellKey(cell, 0)] : [])),
+    )
+  }
+
+  /**
+   * Resolves when the view is current, and shows these keys as its store has them. That holds even
+   * if the store's watch does not report their versions.
+   */
+  async reread(params: { readonly keys: Buffer[]; readonly timeoutMs: number }): Promise<void> {
+    const { manager } = this
+    const deadline = this.deadlineOf(params)
+    const current = () => ({ tables: [], deadline, currentMs: this.nowMs() })
+    // An older version that the watch brought after a read would undo a delete that it has found.
+    await manager.whenReady(current(), ({ view }) => view.reread(params.keys))
+    if (params.keys.length === 0) return
+    // The view may already be current up to this very moment.
+    await sleep(manager.ports.timers, 1)
+    await manager.whenReady(current(), () => {})
   }
 
   /** Resolves when the view has the write. A partitioned view resolves at the deadline. */

@@ -234,7 +234,9 @@ export class NodeCalls {
       const { keyspaces } = coordinator.shared
       const { epoch } = keyspaces
       const readable = (prefix: Buffer) => login.readableWithin(prefix, 'scan').prefixes
-      const page = await this.scanner.answer(view, method, params, deadlineMs, readable)!
+      // Only this node's own services may ask for deleted keys.
+      const withDead = login === this.parts.node.access.own && 'withDead' in (params as object)
+      const page = await this.scanner.answer(view, method, params, deadlineMs, readable, withDead)!
       checkKeyspaces(keyspaces, params, epoch)
       return withoutHeaders(collections, page, {
         level: ConsistencyLevel[level!],

@@ -4,6 +4,7 @@ import {
   MirrorDriver,
   type MirrorSink,
   type MirrorState,
+  nameOfKey,
   type Removal,
 } from '@cassiopeia/mirror'
 import {
@@ -130,6 +131,16 @@ export class View implements MirrorSink {
   /** See `MirrorDriver.catchUp`. */
   catchUp(): void {
     this.driver.catchUp()
+  }
+
+  /** See `MirrorDriver.lacks`. */
+  lacks(cell: Buffer): boolean {
+    return this.driver.lacks(cell)
+  }
+
+  /** See `MirrorDriver.reread`. Keys that do not belong to SQL are ignored. */
+  reread(keys: readonly Buffer[]): void {
+    this.driver.reread(keys.filter((key) => nameOfKey(key).startsWith(SQL_PREFIX)))
   }
 
   put(name: string, cell: Buffer): void {

@@ -35,6 +35,8 @@ export interface MergeOptions {
   readonly page: CellPacker
   /** Whether parts of files are wanted. Replicas of earlier releases always send them. */
   readonly withHidden: boolean
+  /** Whether tombstones and expired cells are wanted. */
+  readonly withDead?: boolean
   /** The replicas have shown values, which the page must not have. */
   readonly dropsValues?: boolean
   /** The decided versions of the keys that `findProposals` has returned, by their names. */
@@ -49,8 +51,10 @@ export interface MergeOptions {
  */
 export function mergePages(
   shown: readonly PackedPage[],
-  { from, frontier, wallMs, limits, page, withHidden, dropsValues = false, decided }: MergeOptions,
+  options: MergeOptions,
 ): ScanCursor | undefined {
+  const { from, frontier, wallMs, limits, page, decided } = options
+  const { withHidden, withDead = false, dropsValues = false } = options
   const merged = new SkippingMerge(shown.map((each) => new PageCursor(each)))
   let last = from
   let hasTaken = false
@@ -62,11 +66,11 @@ export function mergePages(
     if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) return undefined
     const instead = decided?.get(cellKey(buffer, at).toString('latin1'))
     if (instead !== undefined) [buffer, at] = [instead, 0]
-    if (isTombstone(buffer, at) || isExpired(buffer, at, wallMs)) continue
+    if (!withDead && (isTombstone(buffer, at) || isExpired(buffer, at, wallMs))) continue
     if (isTransactionRecord(buffer, at) || (!withHidden && isHiddenCell(buffer, at))) continue
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
     // Whether a locked cell is deleted or expired is visible only now.
-    if (plain && (isTombstone(plain, 0) || isExpired(plain, 0, wallMs))) continue
+    if (plain && !withDead && (isTombstone(plain, 0) || isExpired(plain, 0, wallMs))) continue
     const isFull = page.count >= limits.cells
     // A page with a single cell may have any size.
     const isTooLarge =

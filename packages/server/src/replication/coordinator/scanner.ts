@@ -91,6 +91,7 @@ interface Scan extends ScanParams {
   /** The keys lie in the partitions from `first` to below `end`. */
   readonly first: number
   readonly end: number
+  readonly withDead: boolean
 }
 
 /** Returns the prefixes that the caller may read, among the keys with this one. */
@@ -134,6 +135,7 @@ export class Scanner {
    * Answers a client, with packed cells if it has asked for these. @returns undefined if `method`
    * is not a scan.
    * @param readable Replicas are asked for these keys alone, so not even a cursor shows another.
+   * @param withDead Whether the page also has tombstones and expired cells.
    */
   answer(
     view: ClusterView,
@@ -141,12 +143,13 @@ export class Scanner {
     params: unknown,
     deadlineMs: number,
     readable?: ReadablePrefixes,
+    withDead = false,
   ): Promise<PackedScanPage | ScanPage> | undefined {
     if (method !== 'scan' && method !== 'scan-by-key') return undefined
     const given = parseScanParams(params, view.partitionCount)
     const prefix = Buffer.from(given.prefix ?? [])
     const range = partitionsOfPrefix(prefix, view.table.partitionBits)
-    const scan = { ...limited(given, readable?.(prefix)), ...range }
+    const scan = { ...limited(given, readable?.(prefix)), ...range, withDead }
     if (method === 'scan-by-key') return this.pageByKey(view, scan, deadlineMs)
     const page = this.page(view, scan, deadlineMs)
     if (scan.packed === true) return page
@@ -270,6 +273,7 @@ export class Scanner {
         limits,
         page,
         withHidden,
+        withDead: scan.withDead,
         dropsValues: asked !== scan,
         decided,
       })
@@ -349,7 +353,10 @@ function shareOf(wanted: number, all: number): Question['limitOf'] {
     Math.min(wanted, Math.ceil((wanted * SHARE_SLACK * partitions) / all) + SHARE_SLACK_CELLS)
 }
 
-function limited(scan: ScanParams, prefixes: Scan['prefixes']): Omit<Scan, 'first' | 'end'> {
+function limited(
+  scan: ScanParams,
+  prefixes: Scan['prefixes'],
+): ScanParams & Pick<Scan, 'prefixes'> {
   if (prefixes?.length !== 1) return { ...scan, prefixes }
   const [prefix] = prefixes as [Buffer]
   return { ...scan, ...(prefix.length > 0 && { prefix }), prefixes: undefined }

@@ -1,6 +1,7 @@
-import { forEachLimited } from '@cassiopeia/env'
+import { forEachLimited, within } from '@cassiopeia/env'
 import { CassioError, ConsistencyLevel, type SqlTerms } from '@cassiopeia/protocol'
 import type { NodeContext } from '../keys/node-context'
+import { HomeChanges } from './home-changes'
 import type { NodeView, SqlRequest } from './node-view'
 import { SCHEMA_KEY } from './sql-access'
 
@@ -9,38 +10,115 @@ import { SCHEMA_KEY } from './sql-access'
  * a local view is fresh without the writes that have not reached its datacenter. So, for each write:
  *
  * 1. If the view's stamps or marks prove it, nothing crosses the link.
- * 2. Otherwise its keys are read in the home at LOCAL_QUORUM, which stores them in this datacenter.
- *    From then on freshness is a proof, also for the client's later queries.
- * 3. If its token lists no keys, a view that follows the home must answer.
+ * 2. Otherwise its keys are *fetched*. They are read in the home at LOCAL_QUORUM, which stores them
+ *    in this datacenter. Then the view reads them, because a watch does not report an old change
+ *    that a round has written again.
+ * 3. If its token lists no keys, all keys are fetched of which the home has a version that the view
+ *    lacks (`home-changes`).
+ *
+ * So the write is in this datacenter's replicas, and later queries see it too: without `after`,
+ * during a cut, and in a new view.
+ *
+ * Rejected: to answer from a view that follows the home. The next query would not have the write.
  */
 
 const READS_IN_FLIGHT_MAX = 64
+/** The time limit of each step of case 3, which goes on when the request has timed out. */
+const STEP_MS = 10_000
+/** The home's changes are followed for this long after the last request that has needed them. */
+const IDLE_MS = 600_000
 
 export function hasAfter(params: unknown): boolean {
   return (params as SqlTerms | null | undefined)?.after !== undefined
 }
 
-/**
- * Brings the writes of `after` into this datacenter. @returns false in case 3.
- * @throws CassioError CASSIO_UNAVAILABLE if the home does not answer; as `NodeView.ask`.
- */
-export async function fetchAwaited(
-  { keyService }: NodeContext,
-  local: NodeView,
-  request: SqlRequest,
-): Promise<boolean> {
-  const { after } = request.params as SqlTerms
-  const { unproven = [] } = await local.ask('unproven', { ...request, params: { after } })
-  const areListed = unproven.every((names) => names.length > 0)
-  const keys: Buffer[] = [...new Set(unproven.flat())].map((name) => Buffer.from(name))
-  // Without the home this read fails early, and the SDK has time to ask a node that has the write.
-  if (!areListed) keys.push(SCHEMA_KEY)
-  const [error] = await forEachLimited(keys.values(), READS_IN_FLIGHT_MAX, async (key) => {
-    await keyService.perform(key, { do: 'get' }, request.deadlineMs, ConsistencyLevel.LOCAL_QUORUM)
-  })
-  if (error === undefined) return areListed
+/** See the top of this file. */
+export class AwaitedWrites {
+  private home: HomeChanges | undefined
+  private homeUsedMs = 0
+
+  /** @param local Returns the view of this datacenter, and opens it if necessary. */
+  constructor(
+    private readonly node: NodeContext,
+    private readonly local: () => NodeView,
+  ) {}
+
+  /**
+   * Brings the writes of `after` into this datacenter and its view.
+   * @returns the request without `after`.
+   * @throws CassioError CASSIO_UNAVAILABLE if the home does not answer; as `NodeView.ask`.
+   */
+  async bring(request: SqlRequest): Promise<SqlRequest> {
+    const { after, ...params } = request.params as SqlTerms
+    const { deadlineMs } = request
+    const findUnproven = async () =>
+      (await this.local().ask('unproven', { ...request, params: { after } })).unproven!
+    const isUnlisted = (names: readonly string[]) => names.length === 0
+    const unproven = await findUnproven()
+    const keys: Buffer[] = [...new Set(unproven.flat())].map((name) => Buffer.from(name))
+    const hasUnlisted = unproven.some(isUnlisted)
+    // Without the home this read fails early, so the SDK has time to ask a node that has the write.
+    // Otherwise a recent write usually arrives meanwhile.
+    if (hasUnlisted) keys.push(SCHEMA_KEY)
+    await this.fetch(keys, () => deadlineMs)
+    if (hasUnlisted && (await findUnproven()).some(isUnlisted)) await this.fetchAll(deadlineMs)
+    return { ...request, params }
+  }
+
+  /** Call it every few seconds. */
+  tick(nowMs: number): void {
+    if (nowMs - this.homeUsedMs >= IDLE_MS) this.close()
+    else this.home?.keepUp()
+  }
+
+  /** Stops following the home, until a request needs that again. May be called twice. */
+  close(): void {
+    this.home?.close()
+    this.home = undefined
+  }
+
+  private async fetchAll(deadlineMs: number): Promise<void> {
+    const { timers, time } = this.node.transport
+    this.homeUsedMs = time.refresh()
+    this.home ??= new HomeChanges(this.node, (cells) => this.fetchLacking(cells))
+    const caughtUp = this.home.catchUp().then(() => true, failWithoutHome)
+    if ((await within(timers, Math.max(0, deadlineMs - time.refresh()), caughtUp)) === undefined) {
+      const message = 'this datacenter may lack an earlier write, and is still looking for it'
+      const advice = 'It keeps looking: try again, or allow more time.'
+      throw new CassioError('CASSIO_TIMEOUT', message, { advice })
+    }
+    // The view may still hold back rows that it did not lack.
+    await this.askView('reread', { keys: [] }, deadlineMs)
+  }
+
+  private async fetchLacking(cells: Buffer): Promise<void> {
+    const nextDeadlineMs = () => this.node.transport.time.refresh() + STEP_MS
+    const { lacking } = await this.askView('lacking', { cells }, nextDeadlineMs())
+    await this.fetch(lacking!, nextDeadlineMs)
+  }
+
+  /** @param nextDeadlineMs Returns the deadline of a step that begins now. */
+  private async fetch(keys: readonly Buffer[], nextDeadlineMs: () => number): Promise<void> {
+    if (keys.length === 0) return
+    const { keyService } = this.node
+    const [error] = await forEachLimited(keys.values(), READS_IN_FLIGHT_MAX, (key) =>
+      keyService.perform(key, { do: 'get' }, nextDeadlineMs(), ConsistencyLevel.LOCAL_QUORUM),
+    )
+    if (error !== undefined) failWithoutHome(error)
+    await this.askView('reread', { keys }, nextDeadlineMs())
+  }
+
+  private askView(method: 'lacking' | 'reread', params: object, deadlineMs: number) {
+    const login = this.node.access.own
+    return this.local().ask(method, { params, form: 'packed', login, what: method, deadlineMs })
+  }
+}
+
+const CANNOT_FETCH = 'this datacenter may lack an earlier write, and cannot fetch it: '
+
+function failWithoutHome(error: unknown): never {
   const { message, causes } = error as CassioError
-  const text = `this datacenter may lack an earlier write, and cannot fetch it: ${message}`
+  if (message.startsWith(CANNOT_FETCH)) throw error
   const advice = 'Try again when the home can be reached.'
-  throw new CassioError('CASSIO_UNAVAILABLE', text, { advice, causes })
+  throw new CassioError('CASSIO_UNAVAILABLE', CANNOT_FETCH + message, { advice, causes })
 }

@@ -10,7 +10,7 @@ import { countsOutside } from '../../replication/paxos/home-replicas'
 import { type WatchLevel, watchLevelFor } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
-import { fetchAwaited, hasAfter } from './awaited-writes'
+import { AwaitedWrites, hasAfter } from './awaited-writes'
 import { SqlFeeds } from './feeds'
 import { NodeView, type SqlListener, type SqlRequest, type SqlStream } from './node-view'
 import { checkReads, checkSchemaChange } from './sql-access'
@@ -38,7 +38,7 @@ const REQUEST_METHODS = {
  * - `node-view` is the node's side of that thread: requests, deadlines and subscriptions.
  *   `store-calls` reads and writes keys for it.
  * - `sql-access` checks permissions.
- * - `awaited-writes` keeps the promise of `after` outside the home.
+ * - `awaited-writes` and `home-changes` keep the promise of `after` outside the home.
  * - `feeds` carries events to the SDK, and `unsent` limits what clients leave unread.
  *
  * Outside the home, a node with a LOCAL level answers queries from a view of its own datacenter.
@@ -50,6 +50,7 @@ export class SqlService {
   private readonly views = new Map<WatchLevel, NodeView>()
   private readonly total: UnsentTotal
   private readonly feeds: SqlFeeds
+  private readonly awaited: AwaitedWrites
   private checkTimer: Timer | undefined
   private staysOpen = false
 
@@ -59,6 +60,7 @@ export class SqlService {
   ) {
     this.total = { bytes: 0, bytesMax: node.settings.memory.limits.sqlResults }
     this.feeds = new SqlFeeds(node.transport.timers, this.total)
+    this.awaited = new AwaitedWrites(node, () => this.open(ConsistencyLevel.LOCAL_QUORUM))
   }
 
   /** Opens the view now, and never closes it for lack of use. */
@@ -100,8 +102,9 @@ export class SqlService {
     if (method === 'planSchema' || method === 'applySchema') checkSchemaChange(login, what)
     else checkReads(login, what, params)
     // The SDK names each earlier write to a node only once, and that may be in a write.
-    const level = this.mayLack(request) ? await this.levelAfter(request) : undefined
-    if (!isWrite) return (await this.open(level).ask(method, request)).answer
+    const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
+    const level = local && ConsistencyLevel.LOCAL_QUORUM
+    if (!isWrite) return (await this.open(level).ask(method, local ?? request)).answer
     if (this.node.settings.readOnly) throw readOnlyError()
     this.writesInFlight += 1
     try {
@@ -121,8 +124,9 @@ export class SqlService {
   ): Promise<SqlStream | undefined> {
     checkReads(request.login, request.what, request.params)
     if (method === 'resume' && this.views.size === 0) return undefined
-    const level = this.mayLack(request) ? await this.levelAfter(request) : undefined
-    return this.open(level).follow(method, request, listener)
+    const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
+    const level = local && ConsistencyLevel.LOCAL_QUORUM
+    return this.open(level).follow(method, local ?? request, listener)
   }
 
   /** Makes a queue that counts against the node's limit. The caller must empty it in the end. */
@@ -139,6 +143,7 @@ export class SqlService {
   /** May be called twice. */
   async close(): Promise<void> {
     this.checkTimer?.cancel()
+    this.awaited.close()
     this.endStreams()
     await Promise.all([...this.views.values()].map((view) => view.close(stopping())))
   }
@@ -154,12 +159,6 @@ export class SqlService {
   /** Whether the request awaits writes that a current view for queries may still lack. */
   private mayLack({ params }: SqlRequest): boolean {
     return hasAfter(params) && this.node.epoch > 0 && this.readLevel !== ConsistencyLevel.QUORUM
-  }
-
-  /** Returns the level of a view that has the awaited writes once it is current. */
-  private async levelAfter(request: SqlRequest): Promise<WatchLevel> {
-    const areHere = await fetchAwaited(this.node, this.open(), request)
-    return areHere ? this.readLevel : ConsistencyLevel.QUORUM
   }
 
   /** How far the views with subscribers may be behind. */
@@ -201,6 +200,7 @@ export class SqlService {
     if (node.isStopping) return
     const nowMs = node.transport.time.refresh()
     for (const view of views.values()) view.checkThread()
+    this.awaited.tick(nowMs)
     if (this.staysOpen) this.keepOpen()
     for (const [level, view] of views) {
       if (view.isUsed) view.usedAtMs = nowMs
@@ -209,8 +209,8 @@ export class SqlService {
         void view.close(new CassioError('CASSIO_CLOSED', 'the SQL view was closed'))
       }
     }
-    if (views.size === 0) return
-    this.checkTimer ??= node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
+    if (views.size === 0) this.awaited.close()
+    else this.checkTimer ??= node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
   }
 }
 

@@ -26,6 +26,8 @@ export type RequestMethod =
   | 'applySchema'
   | 'state'
   | 'unproven'
+  | 'lacking'
+  | 'reread'
 export type SubscribeMethod = 'subscribe' | 'resume' | 'followTable'
 
 export interface ViewRequest {
@@ -75,6 +77,8 @@ export interface Answered {
   readonly seen?: string | undefined
   /** The result of `SqlEngine.unproven`. */
   readonly unproven?: readonly (readonly string[])[]
+  /** The result of `SqlEngine.lacking`. */
+  readonly lacking?: readonly Buffer[]
 }
 
 export type FromView =

@@ -133,6 +133,8 @@ class ViewThread {
     if (method === 'unproven') {
       return { answer: [], unproven: await engine.unproven(params, access) }
     }
+    if (method === 'lacking') return { answer: [], lacking: await engine.lacking(params) }
+    if (method === 'reread') return engine.reread(params).then(() => ({ answer: [] }))
     if (method !== 'write') {
       const plan = await engine[method](params, access)
       return { answer: encoding.other(plan), seen: plan.seen }

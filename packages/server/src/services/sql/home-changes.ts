@@ -1,0 +1,121 @@
+import { Sleeper } from '@cassiopeia/env'
+import {
+  CassioError,
+  cellWithoutValue,
+  invariant,
+  type PackedScanPage,
+  type ScanCursor,
+  unpackCells,
+} from '@cassiopeia/protocol'
+import type { Watcher } from '../../replication/watch/watcher'
+import type { NodeContext } from '../keys/node-context'
+import { SQL_PREFIX } from './sql-access'
+
+const START: ScanCursor = Object.freeze({ partition: 0 })
+const PAGE_CELLS = 1_000
+const PAGE_MS = 5_000
+const WAIT_MS = 1_000
+/** `keepUp` takes the watch's events above this size, long before the watch would drop them. */
+const BACKLOG_BYTES_MAX = 1024 * 1024
+
+/**
+ * Passes on the home's version of every key of SQL: first by a scan, then by a watch. After a gap
+ * it scans again. It keeps nothing of the keys, and continues where it was after a failure.
+ *
+ * The scan includes tombstones and expired cells. A datacenter that lacks a row's delete may still
+ * get the row, from a hint.
+ */
+export class HomeChanges {
+  private watcher: Watcher | undefined
+  /** Where the scan continues. Undefined if it has ended, and no gap has come since it began. */
+  private cursor: ScanCursor | undefined
+  /** The changes that were taken from the watcher, and not passed on yet. */
+  private taken: Buffer[] = []
+  /** Resolves when all rounds so far have ended. */
+  private ended: Promise<void> = Promise.resolve()
+  /** The round that has not begun yet. */
+  private next: Promise<void> | undefined
+  private isClosed = false
+
+  /** @param onCells Gets packed cells without their values. If it fails, it gets them again. */
+  constructor(
+    private readonly node: NodeContext,
+    private readonly onCells: (cells: Buffer) => Promise<void>,
+  ) {}
+
+  /**
+   * Resolves when `onCells` has had every write that is acknowledged by now, or a later version.
+   * Calls that come during a round share the next one.
+   * @throws CassioError; the errors of `onCells`.
+   */
+  catchUp(): Promise<void> {
+    if (this.next !== undefined) return this.next
+    this.next = this.ended.then(() => {
+      this.next = undefined
+      return this.round()
+    })
+    this.ended = this.next.catch(() => {})
+    return this.next
+  }
+
+  /** Call it every few seconds, so that changes between requests cause no gap. */
+  keepUp(): void {
+    const { watcher } = this
+    if (watcher === undefined || watcher.isClosed) return
+    if (watcher.backlogBytes > BACKLOG_BYTES_MAX) this.catchUp().catch(() => {})
+  }
+
+  /** May be called twice. */
+  close(): void {
+    this.isClosed = true
+    this.watcher?.close()
+  }
+
+  private async round(): Promise<void> {
+    const { watches, transport } = this.node
+    const watcher = await this.openWatcher()
+    const beganMs = transport.time.refresh()
+    const rest = new Sleeper(transport.timers)
+    watches.hurry(watcher, beganMs)
+    for (;;) {
+      await this.passOn(this.taken)
+      const { events } = watcher.take()
+      this.taken = events.flatMap((event) => (event.type === 'change' ? [event.cell] : []))
+      if (this.taken.length < events.length) this.cursor = START
+      if (this.cursor !== undefined) await this.scanPage(this.cursor)
+      else if (watcher.currentMs >= beganMs) break
+      else await watcher.untilReady(rest, WAIT_MS)
+    }
+    await this.passOn(this.taken)
+    this.taken = []
+  }
+
+  private async openWatcher(): Promise<Watcher> {
+    if (!this.isClosed && this.watcher?.isClosed !== false) {
+      this.watcher?.close()
+      this.watcher = await this.node.watches.open({ prefix: SQL_PREFIX }, { needsValues: false })
+      this.cursor = START
+      this.taken = []
+    }
+    if (!this.isClosed) return this.watcher!
+    this.watcher?.close()
+    throw new CassioError('CASSIO_CLOSED', "the home's changes are no longer followed")
+  }
+
+  private async scanPage(cursor: ScanCursor): Promise<void> {
+    const { node } = this
+    // A page without values has the ballots of atomic cells, and not the stamps of their changes.
+    const options = { level: 'QUORUM', keysOnly: false, packed: true, withDead: true }
+    const params = { ...cursor, ...options, prefix: SQL_PREFIX, limit: PAGE_CELLS }
+    const deadlineMs = node.transport.time.refresh() + PAGE_MS
+    const page = (await node.call('scan', params, deadlineMs, node.access.own)) as PackedScanPage
+    await this.passOn(unpackCells(page.cells))
+    invariant(this.cursor === cursor, 'one round runs at a time')
+    this.cursor = page.next
+  }
+
+  private async passOn(cells: readonly Buffer[]): Promise<void> {
+    if (cells.length === 0) return
+    await this.onCells(Buffer.concat(cells.map((cell) => cellWithoutValue(cell, 0))))
+  }
+}
