@@ -22,6 +22,9 @@ test.each([
   ['sparse', { scope: 'all' }],
   ['counted', { scope: 'all', membership: { departed: 70_000, epoch: 1 } }],
   ['dated', { scope: 'all', membership: { departed: 70_000, epoch: 66_000 } }],
+  ['dated long', { membership: { departed: 70_000, epoch: 66_000 } }],
+  ['dated short', { membership: { departed: 70_000, epoch: 66_000 } }],
+  ['dated key', { scope: 'key', membership: { departed: 70_000, epoch: 66_000 } }],
 ] as const)('formats: a %s watch cursor: is read and written unchanged', (form, fields) => {
   const cursorWith = (journalDigits: number) => ({
     sinceMs: 1_798_000_000_000.25,
@@ -30,7 +33,7 @@ test.each([
     ),
     ...fields,
   })
-  const isShort = form !== 'long'
+  const isShort = !form.endsWith('long')
   const ids = NODES.map(([id]) => id)
   // No node writes this form any more.
   if (form !== 'counted') expect(encodeCursor(cursorWith(16), isShort)).toBe(TEXTS[form])

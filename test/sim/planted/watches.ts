@@ -1,8 +1,10 @@
 import { ConsistencyLevel } from '../../../packages/protocol/src'
 import { frontierOf } from '../../../packages/server/src/replication/coordinator/page-merge'
 import { Scanner } from '../../../packages/server/src/replication/coordinator/scanner'
+import { FeedScope } from '../../../packages/server/src/replication/watch/feed-scope'
 import { KeyVersions } from '../../../packages/server/src/replication/watch/key-versions'
 import { Watches } from '../../../packages/server/src/replication/watch/watches'
+import { View } from '../../../packages/sql/src/view/view'
 import { ViewManager } from '../../../packages/sql/src/view-manager'
 import { type PlantedBug, replace } from './planted-bug'
 
@@ -93,5 +95,31 @@ export const WATCH_BUGS: readonly PlantedBug[] = [
     suites: ['packages/server/test/replication/watch/decided'],
     name: 'a watch does not learn the parents of versions',
     plant: () => before(KeyVersions, 'add', (change) => ({ ...change, parent: undefined })),
+  },
+  {
+    rig: 'tests',
+    suites: ['packages/server/test/replication/watch/unseen-maps'],
+    name: 'a watch ignores the maps that it has not seen',
+    plant: () => replace(FeedScope, 'unseenHolders', () => () => undefined),
+  },
+  {
+    rig: 'tests',
+    suites: ['packages/server/test/services/sql/datacenters'],
+    name: 'a local SQL view relies on its watch for the keys that were fetched',
+    plant: () => replace(View, 'reread', () => () => {}),
+  },
+  {
+    rig: 'tests',
+    suites: ['packages/server/test/services/sql/datacenters'],
+    name: 'the search for an awaited SQL write leaves out deleted keys',
+    plant: () =>
+      replace(
+        Scanner,
+        'answer',
+        (original) =>
+          function (this: unknown, ...given: unknown[]) {
+            return original.apply(this, given.slice(0, 5))
+          },
+      ),
   },
 ]

@@ -145,7 +145,7 @@ export interface PollQuestion extends Omit<ChangesParams, 'waitMs'> {
 }
 
 /** The questions that it does not name had no changes when it was made. */
-export interface PollAnswer extends Pick<ChangesAnswer, 'epoch'> {
+export interface PollAnswer extends Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'> {
   readonly answers: readonly (ChangesAnswer & { readonly id: number })[]
   /** The ids of questions that must be sent again, usually because this answer is full. */
   readonly returned: readonly number[]
@@ -178,6 +178,8 @@ export interface ChangesAnswer {
   readonly rounds?: Buffer | undefined
   /** The epoch of the node's cluster map. Earlier releases send none. */
   readonly epoch?: number | undefined
+  /** The last epoch in which a row of that map has changed. Releases up to 0.4.0 send none. */
+  readonly rowsEpoch?: number | undefined
   /** How long the node has held the question, and its wall clock. Earlier releases send neither. */
   readonly waitedMs?: number
   readonly wallMs?: number

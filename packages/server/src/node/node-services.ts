@@ -284,7 +284,7 @@ function connectKeyServices(
     turns: new AssemblyTurns(ports.timers, nowMs),
     kept: keepsValues ? new AssembledValues(assemblyBytes) : undefined,
   })
-  const watches = openWatches(parts, coordinator.reads, collections, view)
+  const watches = openWatches(parts, coordinator.reads, collections, membership)
   const access = new AccessControl({
     trust: parts.tls?.trust,
     settings,

@@ -1,4 +1,4 @@
-import type { ClusterView } from '../cluster/topology/cluster-view'
+import type { Membership } from '../cluster/topology/membership'
 import type { ReadCoordinator } from '../replication/coordinator/read-coordinator'
 import { ExpiryWatch } from '../replication/watch/expiry-watch'
 import { feedReads } from '../replication/watch/feed-reads'
@@ -6,13 +6,13 @@ import { Watches } from '../replication/watch/watches'
 import type { CollectionReader } from '../services/keys/collection-reader'
 import type { NodeParts } from './node-parts'
 
-/** @param view The cluster as the node sees it. Undefined until it has formed. */
 export function openWatches(
   { settings, journal, calls, serial, stamper, store, time, ports }: NodeParts,
   reads: Pick<ReadCoordinator, 'get'>,
   collections: CollectionReader,
-  view: () => ClusterView | undefined,
+  membership: Pick<Membership, 'view' | 'changes'>,
 ): Watches {
+  const view = () => membership.view
   const { memory } = settings
   const { timers, clock } = ports
   journal.expiries = new ExpiryWatch({ store, timers, clock, view }, memory.limits.watchExpiries)
@@ -21,6 +21,7 @@ export function openWatches(
     random: ports.random,
     tuning: ports.tuning,
     view,
+    rowsBetween: (fromEpoch, toEpoch) => membership.changes.history.rowsBetween(fromEpoch, toEpoch),
     nowMs: () => time.refresh(),
     wallMs: () => clock.wallMs(),
     stampTimeMs: () => stamper.reading.stampTimeMs,

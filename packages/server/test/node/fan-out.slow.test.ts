@@ -34,7 +34,7 @@ describe('fan-out', () => {
         await cluster.advance(1_000)
         // Each of three replicas is polled every 2 s.
         expect(await idlePolls(cluster)).toBe(6)
-        expect(watches.textOf(watcher.take().cursor)).toHaveLength(52)
+        expect(watches.textOf(watcher.take().cursor)).toHaveLength(66)
 
         const publisher = await RespClient.dial(cluster, 0)
         const subscriber = await RespClient.dial(cluster, 1)

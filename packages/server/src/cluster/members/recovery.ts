@@ -4,7 +4,7 @@ import { readRecord, writeRecord } from '@cassiopeia/storage'
 import type { NodeSettings } from '../../base/common/options'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../topology/cluster-view'
-import { applyChange } from '../topology/map-change'
+import { afterLostVoters } from '../topology/map-change'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { votersOf } from '../topology/voters'
@@ -147,7 +147,7 @@ export class VoterRecovery {
     }
     const members = map.members.filter(({ id }) => !lost.includes(id))
     const change = { epoch: map.epoch, members, voters: [identity.nodeId], featureLevel }
-    const recovered = applyChange(map, { ...change, ...endHoldsAfterLoss(map) })
+    const recovered = afterLostVoters(map, { ...change, ...endHoldsAfterLoss(map) })
     await membership.changes.authority.recover(recovered)
     const addresses = lost.map((id) => addressIn(map, id))
     logRecovery(logger, recovered, addresses)

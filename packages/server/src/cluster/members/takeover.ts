@@ -1,7 +1,7 @@
 import type { Logger } from '@cassiopeia/env'
 import { CassioError, type ClusterMap } from '@cassiopeia/protocol'
 import type { ClusterView } from '../topology/cluster-view'
-import { applyChange } from '../topology/map-change'
+import { afterLostVoters } from '../topology/map-change'
 import type { Membership } from '../topology/membership'
 import { votersOf } from '../topology/voters'
 import type { DatacenterSurvey, SurveyAnswer } from './datacenter-survey'
@@ -9,12 +9,7 @@ import type { LevelRaiser } from './feature-level-raiser'
 import type { PlannedChange } from './plan'
 import { refuse } from './plan-input'
 
-/**
- * The lost voters may have gone on changing the map while they were cut off. The new map skips this
- * many epochs, so that clients and returning nodes see it as newer than any of theirs.
- */
-const SKIPPED_EPOCHS = 100_000
-/** The same for the ids of keyspaces, which clients and tokens may have from the lost voters. */
+/** Clients and tokens may have ids of keyspaces from the lost voters. This many are skipped. */
 const SKIPPED_KEYSPACES = 10_000
 
 /**
@@ -109,13 +104,10 @@ export class Takeover {
       if (membership.latest !== view.map) throw busy('the cluster map has just changed')
       checkTime()
       const voters = [view.map.seats[view.ownIndex]!]
-      const next = applyChange(view.map, { ...change, voters, featureLevel })
-      const { epoch, keyspacesCreated } = next
+      const next = afterLostVoters(view.map, { ...change, voters, featureLevel })
+      const { keyspacesCreated } = next
       const map: ClusterMap = {
         ...next,
-        epoch: epoch + SKIPPED_EPOCHS,
-        // A watch's cursor may be from one of the skipped epochs, whose factors are unknown.
-        factorEpoch: epoch + SKIPPED_EPOCHS,
         ...(keyspacesCreated && { keyspacesCreated: keyspacesCreated + SKIPPED_KEYSPACES }),
       }
       await membership.changes.authority.recover(map)

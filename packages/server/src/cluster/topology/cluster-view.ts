@@ -96,6 +96,7 @@ export class ClusterView {
   private readonly blockRows: (readonly Row[] | undefined)[] = []
   private distinctRows: readonly Row[] | undefined
   private loads: Uint32Array | undefined
+  private latestVersion: number | undefined
 
   /**
    * @param links By address.
@@ -195,6 +196,12 @@ export class ClusterView {
   /** The number of partitions in all blocks, also in those that no keyspace uses. */
   get partitionCount(): number {
     return this.map.versions.length
+  }
+
+  /** The last epoch in which any row has changed. */
+  get rowsEpoch(): number {
+    this.latestVersion ??= this.map.versions.reduce((latest, each) => Math.max(latest, each), 0)
+    return this.latestVersion
   }
 
   /** Also works for former members. */

@@ -72,6 +72,23 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   }
 }
 
+/** Lost voters are assumed to have made fewer maps than this while they were cut off. */
+const SKIPPED_EPOCHS = 100_000
+
+/**
+ * The map after a change that removes lost voters, and that one node makes alone. The lost voters
+ * may have gone on changing the map, and clients may have seen that. So the new map skips epochs,
+ * and is newer than any of theirs. A watch's cursor may be from one of those maps: the nodes leave
+ * after all of them, and their factors count as unknown. Pure.
+ */
+export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap {
+  const next = applyChange(map, change)
+  const epoch = next.epoch + SKIPPED_EPOCHS
+  const removed = next.removed.map((node) => (node.epoch > map.epoch ? { ...node, epoch } : node))
+  const recordsFactors = featureLevelOf(next) >= FeatureLevel.factorEpoch
+  return { ...next, epoch, removed, ...(recordsFactors && { factorEpoch: epoch }) }
+}
+
 const GOAL_FIELDS = ['placement', 'replicationFactor', 'scheme', 'tables', 'keyspaces'] as const
 
 function goalAfter(map: ClusterMap, change: MapChange): Goal {

@@ -36,7 +36,7 @@ export interface MapExchangePorts {
  */
 export class MapExchange implements AuthorityOwner {
   readonly authority: Authority
-  private readonly history: MapUpdates
+  readonly history: MapUpdates
   /** When each peer was last sent changes, and from which epoch on. */
   private readonly lastSent = new Map<PeerLink, { readonly epoch: number; readonly atMs: number }>()
   /** The epoch that each peer in another datacenter reports, and since when. */

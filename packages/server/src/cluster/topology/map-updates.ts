@@ -18,11 +18,18 @@ const CHANGES_MAX = 64
 const BYTES_MAX = 1024 * 1024
 
 /**
+ * Returns the rows that the maps after `fromEpoch`, up to `toEpoch`, have given to partitions.
+ * Undefined if this node does not have all changes between these maps.
+ */
+export type RowHistory = (fromEpoch: number, toEpoch: number) => MapChange['rows']
+
+/**
  * The messages for members whose cluster map is older: the changes since then, or the whole map if
  * some of these changes are no longer stored.
  */
 export class MapUpdates {
-  private readonly changes = new Map<number, Buffer>()
+  /** By the epoch that each change was made for. */
+  private readonly changes = new Map<number, Pick<MapChange, 'rows'> & { message: Buffer }>()
   private bytes = 0
   /** The last whole map that was sent, encoded. */
   private whole: { readonly epoch: number; readonly message: Buffer } | undefined
@@ -35,12 +42,12 @@ export class MapUpdates {
   add(change: MapChange): void {
     if (this.changes.has(change.epoch)) return
     const message = pack({ change: encodeMapChange(change) } satisfies MapUpdate)
-    this.changes.set(change.epoch, message)
+    this.changes.set(change.epoch, { message, rows: change.rows ?? [] })
     this.bytes += message.length
-    for (const [epoch, { length }] of this.changes) {
+    for (const [epoch, oldest] of this.changes) {
       if (this.changes.size <= this.changesMax && this.bytes <= BYTES_MAX) break
       this.changes.delete(epoch)
-      this.bytes -= length
+      this.bytes -= oldest.message.length
     }
     invariant((this.bytes === 0) === (this.changes.size === 0), 'the bytes of changes are counted')
   }
@@ -49,11 +56,22 @@ export class MapUpdates {
   since(epoch: number, map: ClusterMap): readonly Buffer[] {
     const messages: Buffer[] = []
     for (let each = epoch; each < map.epoch; each += 1) {
-      const message = this.changes.get(each)
+      const message = this.changes.get(each)?.message
       if (message === undefined) return [this.wholeOf(map)]
       messages.push(message)
     }
     return messages
+  }
+
+  /** See `RowHistory`. */
+  rowsBetween(fromEpoch: number, toEpoch: number): MapChange['rows'] {
+    const lists: MapChange['rows'][] = []
+    for (let each = fromEpoch; each < toEpoch; each += 1) {
+      const change = this.changes.get(each)
+      if (change === undefined) return undefined
+      lists.push(change.rows)
+    }
+    return lists.flatMap((rows) => rows ?? [])
   }
 
   private wholeOf(map: ClusterMap): Buffer {

@@ -18,20 +18,23 @@ export interface WatchCursor {
   readonly unlisted?: string
   /** Lets a feed find out which nodes have left and whether rows have moved since. */
   readonly membership?: Membership | undefined
-  /** Only from `withWholeIds`: the number of listed nodes that are no longer members. */
-  readonly dropped?: number
 }
 
 /** The state of the cluster when a cursor was made. */
 export interface Membership {
   /** The number of nodes that had ever left, and whose journals the feed no longer needed. */
   readonly departed: number
-  /** The oldest map whose replicas may have acknowledged a write that the feed had not seen. */
+  /**
+   * The oldest map whose replicas may have acknowledged a write that the feed had not seen. A cursor
+   * with a scope has `EARLY_EPOCH` instead if that map was below feature level 2.
+   */
   readonly epoch: number
 }
 
 /** A row with this version has never moved. */
 export const FIRST_EPOCH = 1
+/** Stands for any map that does not record changes of factors. */
+export const EARLY_EPOCH = 0
 
 /** Stands for the position in the journal of a member that has not answered yet. */
 export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', number: 0 })
@@ -51,6 +54,10 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  *           the nodes. Nodes that are at the start of a journal with that name are left out.
  *   dated   a sparse one with u8 6, and with its `Membership` after that name: u32 and u32.
  *   counted the same with u8 5, and an unused byte in place of the epoch. It is only read.
+ *
+ * The first three forms have their `Membership` where releases up to 0.4.0 overlook it. A long
+ * cursor has [departed, epoch] as a fourth item. A short one lists its first node twice, and the
+ * first of these entries has the epoch in place of the journal, and `departed` as its number.
  *
  * The feed that first asks for a filter gives its journals on all members the same name. So a
  * sparse cursor lists only journals that have shown a change, or have begun at another time.
@@ -79,7 +86,9 @@ const LONG_CHARACTERS_MAX = 6_000
 export function encodeCursor(cursor: WatchCursor, areShortKnown: boolean): string {
   if (areShortKnown) return encodeShort(cursor)
   const entries = [...cursor.nodes].map(([id, { journal, number }]) => [id, journal, number])
-  const text = pack([LONG, cursor.sinceMs, entries]).toString('base64url')
+  const { sinceMs, membership } = cursor
+  const counts = membership === undefined ? [] : [[membership.departed, membership.epoch]]
+  const text = pack([LONG, sinceMs, entries, ...counts]).toString('base64url')
   // A longer one would not fit into a header.
   return text.length > LONG_CHARACTERS_MAX ? encodeShort(cursor) : text
 }
@@ -96,7 +105,12 @@ function encodeShort({ sinceMs, nodes, scope, membership }: WatchCursor): string
     parts.push(counts)
     head[0] = DATED
   }
-  for (const [id, { journal, number }] of nodes) {
+  const entries = [...nodes]
+  if (scope !== 'all' && membership !== undefined && entries.length > 0) {
+    const journal = membership.epoch.toString(16).padStart(2 * JOURNAL_BYTES, '0')
+    entries.unshift([entries[0]![0], { journal, number: membership.departed }])
+  }
+  for (const [id, { journal, number }] of entries) {
     if (number === 0 && unlisted !== undefined && journal.startsWith(unlisted)) continue
     parts.push(Buffer.from(id.replaceAll('-', ''), 'hex').subarray(0, ID_BYTES))
     parts.push(Buffer.from(journal, 'hex').subarray(0, JOURNAL_BYTES))
@@ -129,10 +143,11 @@ export function decodeCursor(text: string): WatchCursor {
 }
 
 function decodeLong(bytes: Buffer): WatchCursor {
-  const [version, sinceMs, entries] = unpack(bytes) as [
+  const [version, sinceMs, entries, counts] = unpack(bytes) as [
     number,
     number,
     readonly [string, string, number][],
+    (readonly [number, number])?,
   ]
   if (version !== LONG || !Number.isFinite(sinceMs)) throw new RangeError('unknown version')
   const nodes = entries.map(([id, journal, number]) => {
@@ -141,7 +156,14 @@ function decodeLong(bytes: Buffer): WatchCursor {
     }
     throw new RangeError('not a cursor')
   })
-  return { sinceMs, nodes: new Map(nodes) }
+  if (counts === undefined) return { sinceMs, nodes: new Map(nodes) }
+  const [departed, epoch] = counts
+  if (![departed, epoch].every(isCount)) throw new RangeError('not a cursor')
+  return { sinceMs, nodes: new Map(nodes), membership: { departed, epoch } }
+}
+
+function isCount(value: number): boolean {
+  return Number.isInteger(value) && value >= 0 && value < 2 ** 32
 }
 
 function decodeShort(bytes: Buffer): WatchCursor {
@@ -149,6 +171,7 @@ function decodeShort(bytes: Buffer): WatchCursor {
   const nodes = new Map<string, ChangesCursor>()
   const countsAt = bytes[0]! >= SPARSE ? 9 + JOURNAL_BYTES : 9
   const nodesAt = countsAt + (MEMBERSHIP_BYTES[bytes[0]!] ?? 0)
+  let repeated: ChangesCursor | undefined
   for (let at = nodesAt; at < bytes.length; ) {
     const journalAt = at + ID_BYTES
     const numberAt = journalAt + JOURNAL_BYTES
@@ -163,11 +186,15 @@ function decodeShort(bytes: Buffer): WatchCursor {
     }
     at += 1
     if (!Number.isSafeInteger(number)) throw new RangeError('not a cursor')
+    if (nodes.size === 1) repeated ??= nodes.get(id)
     nodes.set(id, { journal, number })
   }
   if (!Number.isFinite(sinceMs) || bytes.length < nodesAt) throw new RangeError('not a cursor')
-  if (bytes[0] === SHORT) return { sinceMs, nodes }
-  if (bytes[0] === KEY) return { sinceMs, nodes, scope: 'key' }
+  const added = repeated && {
+    membership: { departed: repeated.number, epoch: Number.parseInt(repeated.journal, 16) },
+  }
+  if (bytes[0] === SHORT) return { sinceMs, nodes, ...added }
+  if (bytes[0] === KEY) return { sinceMs, nodes, scope: 'key', ...added }
   const unlisted = bytes.toString('hex', 9, countsAt)
   if (bytes[0] === SPARSE) return { sinceMs, nodes, scope: 'all', unlisted }
   const epoch = bytes[0] === DATED ? bytes.readUInt32BE(countsAt + 4) : FIRST_EPOCH
@@ -201,13 +228,11 @@ export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): Watch
     for (const id of ids) nodes.set(id, UNANSWERED)
     for (const id of begun.values()) if (id) nodes.set(id, { journal: unlisted, number: 0 })
   }
-  let dropped = 0
   for (const [id, position] of cursor.nodes) {
     const whole = known.has(id) ? id : begun.get(id)
     if (whole !== undefined || cursor.scope === 'key') nodes.set(whole ?? id, position)
-    else dropped += 1
   }
-  return { ...rest, nodes, ...(dropped > 0 && { dropped }) }
+  return { ...rest, nodes }
 }
 
 /**

@@ -30,16 +30,17 @@ export function hasCopies(
   })
 }
 
-/** Decodes a member's answer to the call 'changes'. Each change comes with its key's replicas. */
+/**
+ * Decodes a member's answer to the call 'changes'. Each change comes with its key's replicas.
+ * @param view Its rows must be no older than the member's.
+ */
 export function* decodeChanges(
   view: ClusterView,
   replica: string,
-  { cells, marks, rounds, epoch }: ChangesAnswer,
+  { cells, marks, rounds }: ChangesAnswer,
   level: WatchLevel,
 ): Generator<readonly [ReplicaChange, Replicas]> {
   const seat = view.seatOf(replica)
-  // With a newer cluster map, a round may need other replicas than this node knows of.
-  const isMapKnown = epoch === undefined || epoch <= view.map.epoch
   let roundAt = 0
   for (const [i, cell] of unpackCells(cells).entries()) {
     const mark = marks[i]!
@@ -59,9 +60,8 @@ export function* decodeChanges(
     const replicas = replicasOf(view, row, level)
     const isHolder = row.holders.includes(seat) && isCounted(replicas, replica)
     // A node that is only joining the replicas counts in rounds, but may lack earlier changes.
-    // Other nodes may have been holders when they took the write, or be holders by a newer map.
-    if (isAtomic === false && isMapKnown && row.move?.joiner === seat) continue
-    if (!isMapKnown) ballot = undefined
+    // Other nodes may have been holders when they took the write.
+    if (isAtomic === false && row.move?.joiner === seat) continue
     const isValueless = (mark & ChangeMark.valueless) !== 0
     const change = { cell, isValueless, replica, stamp, isAtomic, isLate, isHolder, ballot, parent }
     yield [row.scheme === undefined ? change : inDatacenters(change, mark, row, level), replicas]

@@ -1,9 +1,17 @@
 import { partitionOfKey } from '@cassiopeia/placement'
-import { ConsistencyLevel, FeatureLevel, featureLevelOf, quorum } from '@cassiopeia/protocol'
+import {
+  type ChangesAnswer,
+  ConsistencyLevel,
+  FeatureLevel,
+  featureLevelOf,
+  quorum,
+} from '@cassiopeia/protocol'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
-import { FIRST_EPOCH, type Membership, type WatchCursor } from './cursor'
+import type { RowHistory } from '../../cluster/topology/map-updates'
+import { EARLY_EPOCH, FIRST_EPOCH, type Membership, type WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
 import type { CoversWrites } from './freshness'
+import { type KnownMap, knownMapIn, knownMapOf, unseenSince } from './unseen-maps'
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
 
 /**
@@ -25,18 +33,25 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  *    map.
  * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). One from
  *    an earlier time as a replica would lack the writes in between, without a sign.
+ * 5. *The holders in maps that the feed has not seen count as former holders.* Its node may skip
+ *    maps, and a cursor may be old. The node remembers the latest changes of the map. Without them,
+ *    any quorum of the members may have taken a write, or any one if a factor may have changed. If
+ *    the feed has not followed all members, the watchers get a gap in the second case. In the first,
+ *    rule 4 protects a key: the replicas that have not joined were holders all the time.
+ * 6. *If a row's quorum leaves the cluster, the watchers get a gap.*
  *
- * Rule 2 also applies to a feed that follows all members. Otherwise a newcomer could show a later
- * version first, or a former holder could leave the cluster with changes that it has not shown.
+ * Rules 2 and 3 also apply to a feed that follows all members. Otherwise a newcomer could show a
+ * later version first, a former holder could leave the cluster with changes that it has not shown,
+ * or a lost journal could be judged by quorums that no longer hold.
  * Such a feed's cursor does not say what has moved. So after it has continued from one, any row may
  * have former holders until enough members have shown their journals (`movedAfterEpoch`).
  * The map does not say who those holders were, so any members count as such (`hasLostQuorum`).
- * That check needs the members' map, so rule 3 applies until the feed has caught up. Until then its
- * cursors keep the first one's `Membership`, so that a later feed repeats the check.
+ * Until the feed has caught up, its cursors keep the first one's `Membership`, so that a later feed
+ * repeats that check.
  *
  * With datacenters, a feed follows only those that acknowledge writes at its level
  * (`WatchedReplicas`). These change when the home moves, or this node's datacenter begins or ceases
- * to count. Then rule 3 applies to a feed of a prefix, too.
+ * to count.
  */
 
 /** The replicas that acknowledged writes before a move. */
@@ -44,12 +59,16 @@ interface FormerHolders {
   readonly ids: readonly string[]
   readonly factor: number
   readonly isWitnessed: CoversWrites
-  /** Set if only some of many partitions have moved: those whose rows are newer than this. */
-  readonly epoch?: number
+  /** The last map before the move that the feed has had. */
+  readonly since: KnownMap
+  /** Whether they concern only the rows that are newer than that map, and not all keys. */
+  readonly isOfSomeRows: boolean
   /** When the feed learned that the key has other holders. */
   untilMs: number
   isDrained: boolean
 }
+
+type FoundHolders = Omit<FormerHolders, 'untilMs' | 'isDrained'>
 
 /** If former holders are not drained in this time, the watchers get a gap. */
 const DRAIN_MS_MAX = 15_000
@@ -62,6 +81,8 @@ export class FeedScope {
   kind: WatchCursor['scope']
   /** The members to follow. It may name nodes that have left the cluster. */
   ids: ReadonlySet<string> = new Set()
+  /** Whether the watchers must get a gap by rule 5 or 6. `onGap` resets it. */
+  isGapDue = false
   private replicas: WatchedReplicas | undefined
   private former: FormerHolders[] = []
   /** The latest newcomer, and the last epoch at which its move is known to have been under way. */
@@ -76,6 +97,7 @@ export class FeedScope {
     /** The cursor from which the feed continues, until `onCaughtUp`. */
     private from: WatchCursor | undefined,
     private readonly level: WatchLevel = ConsistencyLevel.QUORUM,
+    private readonly history: RowHistory = () => undefined,
   ) {
     if (from === undefined) return
     if (from.scope !== 'key') this.isCatchingUp = true
@@ -89,12 +111,17 @@ export class FeedScope {
     return this.replicas!.isSettled && this.replaced.length === 0 ? 'all' : 'key'
   }
 
-  /** Only after the first view. */
-  get membership(): Membership {
-    const { from, presentMembership: present } = this
-    if (from === undefined) return present
-    const departed = Math.max(0, present.departed - (from.dropped ?? 0))
-    return from.membership ?? { departed, epoch: FIRST_EPOCH }
+  /** Undefined before the first view. */
+  get membership(): Membership | undefined {
+    const { from, view } = this
+    if (view === undefined) return from?.membership
+    const needed = [knownMapOf(view.map), ...this.undrained.map(({ since }) => since)]
+    if (from !== undefined) needed.push(knownMapIn(from))
+    const isEarly = this.kind !== undefined && needed.some((each) => !each.recordsFactors)
+    return {
+      departed: Math.min(this.departed, from ? (from.membership?.departed ?? 0) : this.departed),
+      epoch: isEarly ? EARLY_EPOCH : Math.min(...needed.map(({ epoch }) => epoch)),
+    }
   }
 
   /** Whether the feed continues from a cursor, and `hasLostQuorum` may still become true. */
@@ -107,21 +134,18 @@ export class FeedScope {
     this.from = undefined
   }
 
-  private get presentMembership(): Membership {
+  /** See `Membership`. */
+  private get departed(): number {
     const { view } = this.replicas!
     const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
-    const { seats, members, epoch } = view.map
-    return {
-      departed: seats.length - members.length - new Set(needed).size,
-      epoch: Math.min(epoch, ...this.undrained.map((each) => each.epoch ?? epoch)),
-    }
+    return view.map.removed.length - new Set(needed).size
   }
 
   /**
    * Whether a write since the feed's first cursor may be in no journal that the feed can read. If
    * nodes have left or rows have moved, the map no longer says which replicas could have
-   * acknowledged the write, so any quorum of nodes counts. If a factor has changed, the size of
-   * that quorum is unknown too, and one node counts.
+   * acknowledged the write, so any quorum of nodes counts. If a factor may have changed, the size
+   * of that quorum is unknown too, and one node counts.
    * @param unknown The number of members that are silent, or have lost changes.
    */
   hasLostQuorum(unknown: number): boolean {
@@ -129,13 +153,13 @@ export class FeedScope {
     const replicas = this.replicas!
     // Such a cursor names the former holders. With many partitions, it does not say of which.
     if (this.from.scope === 'key' && replicas.isSingle) return false
-    const { membership: before, dropped = 0 } = this.from
-    const left = before ? Math.max(0, this.presentMembership.departed - before.departed) : dropped
-    const epoch = before?.epoch ?? FIRST_EPOCH
-    if (left === 0 && !replicas.hasRowsAfter(epoch)) return false
+    const known = knownMapIn(this.from)
+    const { departed, hasSameFactors } = unseenSince(known, replicas)
+    // Earlier releases have recorded too low an epoch for nodes that were removed without a vote.
+    const left = Math.max(departed.length, this.departed - (this.from.membership?.departed ?? 0))
+    if (left === 0 && !replicas.hasRowsAfter(known.epoch)) return false
     const factor = Math.min(replicas.factor, ...this.undrained.map((each) => each.factor))
-    const { factorEpoch = FIRST_EPOCH } = replicas.view.map
-    return left + unknown >= (factorEpoch > epoch ? 1 : quorum(factor))
+    return left + unknown >= (hasSameFactors ? quorum(factor) : 1)
   }
 
   /** Whether the feed must notice when other members begin to acknowledge its writes. */
@@ -153,17 +177,22 @@ export class FeedScope {
     }
     // A cursor of all members names former holders if the feature level has narrowed the feed.
     if (this.isCatchingUp ? this.kind !== 'key' : !this.isNarrow) this.resumed = undefined
-    const former = this.formerHolders(before)
-    if (former !== undefined) this.former.push({ ...former, untilMs: nowMs, isDrained: false })
+    const found = [this.formerHolders(before), this.unseenHolders(before)]
+    const former = found.filter((holders) => holders !== undefined)
+    for (const holders of former) this.former.push({ ...holders, untilMs: nowMs, isDrained: false })
+    if (before !== undefined && view.map.removed.length > before.view.map.removed.length) {
+      this.isGapDue ||= !before.coversWrites((id) => view.seatOf(id) >= 0)
+    }
     const seat = this.kind === 'key' ? (replicas.row.move?.joiner ?? -1) : -1
     if (seat >= 0) this.joiner = { seat, epoch: view.map.epoch }
     this.resumed = undefined
     this.listIds()
-    return former !== undefined
+    return former.length > 0
   }
 
   /** Call it when the watchers get a gap. Former holders in another datacenter may be gone. */
   onGap(): void {
+    this.isGapDue = false
     if (this.view?.hasDatacenters !== true) return
     for (const holders of this.former) holders.untilMs = Number.NEGATIVE_INFINITY
   }
@@ -211,12 +240,13 @@ export class FeedScope {
   movedAfterEpoch(hasShown: (id: string) => boolean): number | undefined {
     this.isCatchingUp &&= !this.coversWrites(hasShown)
     if (this.isCatchingUp) return FIRST_EPOCH
-    return this.former.find(({ epoch, isDrained }) => epoch !== undefined && !isDrained)?.epoch
+    return this.former.find((each) => each.isOfSomeRows && !each.isDrained)?.since.epoch
   }
 
-  /** Rule 3. @param epoch That of the member's map. */
-  isAhead(epoch: number | undefined): boolean {
-    return (this.isNarrow || this.isResuming) && epoch !== undefined && epoch > this.view!.map.epoch
+  /** Rule 3: whether a member's answer must wait for a newer map. */
+  isAhead({ epoch = 0, rowsEpoch = epoch }: Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'>): boolean {
+    // A feed of all members needs only the rows. So it goes on if a full disk keeps other maps out.
+    return (this.isNarrow || this.isResuming ? epoch : rowsEpoch) > this.view!.map.epoch
   }
 
   /** Rule 1: whether a member was still joining when its map had this epoch. */
@@ -246,7 +276,7 @@ export class FeedScope {
 
   /** The undrained holders that concern all the feed's keys. */
   private get replaced(): FormerHolders[] {
-    return this.undrained.filter(({ epoch }) => epoch === undefined)
+    return this.undrained.filter(({ isOfSomeRows }) => !isOfSomeRows)
   }
 
   private isUndrained(id: string): boolean {
@@ -254,9 +284,7 @@ export class FeedScope {
   }
 
   /** The holders of an earlier view, or those in the cursor, if the keys have others now. */
-  private formerHolders(
-    before: WatchedReplicas | undefined,
-  ): Omit<FormerHolders, 'untilMs' | 'isDrained'> | undefined {
+  private formerHolders(before: WatchedReplicas | undefined): FoundHolders | undefined {
     const { resumed } = this
     const replicas = this.replicas!
     if (resumed !== undefined) {
@@ -267,28 +295,61 @@ export class FeedScope {
       return {
         ids: resumed,
         factor,
+        since: knownMapIn(this.from!),
+        isOfSomeRows: false,
         isWitnessed: (isKnown) => hasWitness(resumed, factor, isKnown),
       }
     }
     if (before === undefined) return undefined
+    // Rule 6 has applied, and these holders have acknowledged nothing since.
+    if (before.isSingle && !before.isWitnessed((id) => before.view.seatOf(id) >= 0))
+      return undefined
     const hasReplaced = replicas.hasReplaced(before)
     if (!hasReplaced && (before.isSingle || !replicas.hasMovedSince(before.view))) return undefined
-    const { seats, epoch } = before.view.map
-    const ids = before.holders.map((seat) => seats[seat]!)
+    const { map } = before.view
+    const ids = before.holders.map((seat) => map.seats[seat]!)
     const { factor } = before
-    if (!hasReplaced) {
-      return { ids, factor, epoch, isWitnessed: (isKnown) => before.coversWrites(isKnown) }
-    }
+    const holders = { ids, factor, since: knownMapOf(map), isOfSomeRows: !hasReplaced }
+    if (!hasReplaced) return { ...holders, isWitnessed: (isKnown) => before.coversWrites(isKnown) }
     if (!before.isSingle) {
-      return { ids, factor, isWitnessed: (isKnown) => before.isWitnessed(isKnown) }
+      return { ...holders, isWitnessed: (isKnown) => before.isWitnessed(isKnown) }
     }
-    return { ids, factor, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }
+    return { ...holders, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }
+  }
+
+  /** Applies rule 5 to the maps since an earlier view, or else since the cursor. */
+  private unseenHolders(before: WatchedReplicas | undefined): FoundHolders | undefined {
+    const replicas = this.replicas!
+    const since = before ? knownMapOf(before.view.map) : this.from && knownMapIn(this.from)
+    if (since === undefined) return undefined
+    const { departed, hasSameFactors, mayHideHolders } = unseenSince(since, replicas)
+    if (!mayHideHolders || (hasSameFactors && this.kind === 'key')) return undefined
+    const mayBeUnfollowed = this.isNarrow && !hasSameFactors
+    // `hasLostQuorum` judges the members that a cursor's feed has followed.
+    if (before === undefined && !mayBeUnfollowed) return undefined
+    let sets = replicas.holdersSince(since.epoch, this.history)
+    if (sets === undefined && mayBeUnfollowed) this.isGapDue = true
+    else if (sets === undefined) {
+      const ids = new Set([...this.followedIn(before!), ...this.followedIn(replicas), ...departed])
+      sets = [{ ids: [...ids], factor: hasSameFactors ? replicas.factor : 1 }]
+    }
+    if (sets === undefined || sets.length === 0) return undefined
+    return {
+      ids: [...new Set(sets.flatMap(({ ids }) => ids))],
+      factor: sets.reduce((least, { factor }) => Math.min(least, factor), replicas.factor),
+      since,
+      isOfSomeRows: true,
+      isWitnessed: (isKnown) => sets.every(({ ids, factor }) => hasWitness(ids, factor, isKnown)),
+    }
+  }
+
+  private followedIn({ view, seats }: WatchedReplicas): string[] {
+    const followed = this.kind === undefined ? view.everyone : seats
+    return followed.flatMap((seat) => view.memberAt(seat)?.id ?? [])
   }
 
   private listIds(): void {
-    const { view, seats } = this.replicas!
-    const followed = this.kind === undefined ? view.everyone : seats
-    const present = followed.flatMap((seat) => view.memberAt(seat)?.id ?? [])
+    const present = this.followedIn(this.replicas!)
     this.ids = new Set([...present, ...this.former.flatMap(({ ids }) => ids)])
   }
 }

@@ -15,6 +15,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { RowHistory } from '../../cluster/topology/map-updates'
 import { ChangeVotes, type KeyQuestion, type UncertainChange } from './change-votes'
 import { isSameJournal, UNANSWERED, type WatchCursor } from './cursor'
 import { decodeChanges, hasCopies } from './decode-changes'
@@ -32,6 +33,8 @@ import type { Watcher } from './watcher'
 export interface FeedPorts extends ReporterPorts {
   readonly tuning?: Tuning | undefined
   view(): ClusterView | undefined
+  /** Without it, the feed knows nothing of the maps that it has not seen. */
+  readonly rowsBetween?: RowHistory
   /** The current time. The clock is read at each call. */
   nowMs(): number
   /** The time that a stamp would have now. */
@@ -152,7 +155,7 @@ export class Feed {
     private readonly onFailed: (feed: Feed) => void,
     readonly level: WatchLevel = ConsistencyLevel.QUORUM,
   ) {
-    this.scope = new FeedScope(filter, from, level)
+    this.scope = new FeedScope(filter, from, level, ports.rowsBetween)
     this.from = from
     this.isResumed = from !== undefined
     this.sinceMs = from?.sinceMs ?? ports.stampTimeMs()
@@ -215,7 +218,7 @@ export class Feed {
   }
 
   private get isInDoubt(): boolean {
-    return this.doubts > 0 || this.copies.isDue
+    return this.doubts > 0 || this.copies.isDue || this.scope.isGapDue
   }
 
   setView(view: ClusterView): void {
@@ -287,7 +290,7 @@ export class Feed {
         member.isHolding = params.waitMs > 0
         const answer = await this.ports.ask(seat, params)
         member.isHolding = false
-        if (this.scope.isAhead(answer.epoch)) await this.untilMapOf(answer)
+        if (this.scope.isAhead(answer)) await this.untilMapOf(answer)
         if (!this.follows(id, member)) return
         const { cells, askedMs = sentMs, waitedMs, wallMs } = answer
         const isPartial = cells.length >= ANSWER_BYTES_MAX
@@ -314,10 +317,11 @@ export class Feed {
   }
 
   /** Rule 3 of `FeedScope`. @throws CassioError CASSIO_STALE_MAP if the map takes too long. */
-  private async untilMapOf({ epoch }: ChangesAnswer): Promise<void> {
+  private async untilMapOf(answer: ChangesAnswer): Promise<void> {
+    const { epoch } = answer
     const untilMs = this.ports.nowMs() + MAP_WAIT_MS
     const rest = new Sleeper(this.ports.timers)
-    while (this.scope.isAhead(epoch) && !this.isClosed) {
+    while (this.scope.isAhead(answer) && !this.isClosed) {
       const leftMs = untilMs - this.ports.nowMs()
       if (leftMs <= 0) throw new CassioError('CASSIO_STALE_MAP', `a member is at epoch ${epoch}`)
       this.awaitingMap.add(rest)
@@ -371,7 +375,7 @@ export class Feed {
       const answer =
         seat < 0 ? undefined : await this.ports.ask(seat, params).catch(() => undefined)
       if (answer === undefined || !this.follows(id, member)) break
-      if (this.scope.isAhead(answer.epoch)) break
+      if (this.scope.isAhead(answer)) break
       const { cells, next, isCutOff, askedMs = sentMs, wallMs } = answer
       const { journal, number } = member.cursor!
       const isWhole = !isCutOff && cells.length < ANSWER_BYTES_MAX
@@ -416,11 +420,8 @@ export class Feed {
       (each) => (this.members.get(each)?.coveredMs ?? NEVER) > NEVER,
     )
     this.copies.isDue ||= hasCopies(view, id, answer, this.level)
-    // Any row may have moved in a map that this node does not have yet.
-    const isAhead = (answer.epoch ?? 0) > view.map.epoch
     for (const [shown, replicas] of decodeChanges(view, id, answer, this.level)) {
-      const hasMoved =
-        isAhead || (epoch !== undefined && rowOfKey(view, cellKey(shown.cell, 0)).version > epoch)
+      const hasMoved = epoch !== undefined && rowOfKey(view, cellKey(shown.cell, 0)).version > epoch
       this.hasMovedChanges ||= hasMoved
       const change = isNewcomer || hasMoved ? { ...shown, isHolder: false } : shown
       for (const each of this.votes.add(change, replicas, nowMs)) ready.push(each)
@@ -441,9 +442,12 @@ export class Feed {
     this.settle()
     // A member that first answers after the start counts as one that has lost changes. So the start
     // waits for slow members, until the next `tick`.
-    if (this.isStarted) return
-    if ([...this.members.values()].every(({ isAnswering }) => isAnswering !== undefined))
-      this.start()
+    if (!this.isStarted && this.hasAskedAll) this.start()
+  }
+
+  /** Whether the first request to each member has ended. */
+  private get hasAskedAll(): boolean {
+    return [...this.members.values()].every(({ isAnswering }) => isAnswering !== undefined)
   }
 
   private start(): void {
@@ -511,7 +515,9 @@ export class Feed {
   /** Lets go of a key's former holders once they have shown all their changes. */
   private drain(): void {
     const outcome = this.scope.drain(this.freshness.seenMs, this.ports.nowMs())
-    if (outcome === 'gap') this.reportLoss('the key has moved, and its former replicas are silent')
+    // The first answer of a new member may cause a gap anyway.
+    const isDue = this.scope.isGapDue && this.hasAskedAll
+    if (outcome === 'gap' || isDue) this.reportLoss('former replicas are silent, gone or unknown')
     if (outcome !== undefined) this.followScope()
   }
 
@@ -599,8 +605,7 @@ export class Feed {
       const isListed = scope === undefined ? cursor !== undefined : this.scope.isNeeded(id)
       if (isListed) nodes.set(id, cursor ?? UNANSWERED)
     }
-    const membership = scope === 'all' ? this.scope.membership : undefined
-    const reached = { sinceMs: this.sinceMs, nodes, scope, membership }
+    const reached = { sinceMs: this.sinceMs, nodes, scope, membership: this.scope.membership }
     if (!hasOpenLoss) this.reached = reached
     return reached
   }

@@ -40,8 +40,7 @@ export class MemberJournals implements WatchPeer {
     private readonly ports: MemberJournalsPorts,
   ) {
     const bytesMax = tuningOf(ports).threshold('watch.poll-bytes', POLL_BYTES_MAX, 1)
-    const epoch = () => ports.view()?.map.epoch
-    this.server = new PollServer(journal, bytesMax, { ...ports, epoch })
+    this.server = new PollServer(journal, bytesMax, { ...ports, epochs: () => this.epochs() })
   }
 
   /** Asks a member, or this node itself, for the changes that it has taken. */
@@ -57,8 +56,7 @@ export class MemberJournals implements WatchPeer {
     const askedMs = this.ports.nowMs()
     const answer = await this.journal.answer(params)
     const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
-    const epoch = this.ports.view()?.map.epoch
-    return Object.assign(answer, { waitedMs, wallMs: this.ports.wallMs(), epoch })
+    return Object.assign(answer, { waitedMs, wallMs: this.ports.wallMs() }, this.epochs())
   }
 
   /** Serves call 'poll'. @throws as `PollServer.answer`. */
@@ -77,6 +75,11 @@ export class MemberJournals implements WatchPeer {
   close(): void {
     this.journal.close()
     this.server.close()
+  }
+
+  private epochs(): Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'> {
+    const view = this.ports.view()
+    return { epoch: view?.map.epoch, rowsEpoch: view?.rowsEpoch }
   }
 
   private beginPolls(seat: number): SharedPoll {

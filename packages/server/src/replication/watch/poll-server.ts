@@ -14,8 +14,8 @@ export interface PollServerPorts {
   readonly timers: Timers
   nowMs(): number
   wallMs(): number
-  /** The epoch of this node's cluster map. */
-  epoch(): number | undefined
+  /** The epochs of this node's cluster map. */
+  epochs(): Pick<PollAnswer, 'epoch' | 'rowsEpoch'>
 }
 
 interface Standing {
@@ -155,7 +155,7 @@ export class PollServer {
     }
     const { ports } = this
     const waitedMs = Math.floor(ports.nowMs() - askedMs)
-    return { answers, returned, waitedMs, wallMs: ports.wallMs(), epoch: ports.epoch() }
+    return { answers, returned, waitedMs, wallMs: ports.wallMs(), ...ports.epochs() }
   }
 
   private end(follower: string): void {

@@ -204,14 +204,15 @@ export class SharedPoll {
   private onAnswer(pollNumber: number, sentMs: number, answer: PollAnswer): void {
     if (this.isEnded) return
     this.inFlight -= 1
-    const { wallMs, epoch } = answer
+    const { wallMs, epoch, rowsEpoch } = answer
     const madeMs = Math.min(this.ports.nowMs(), sentMs + heldAtLeastMs(answer.waitedMs))
     const give = (asker: Asker, { next, isCutOff, cells, marks, rounds }: ChangesAnswer): void => {
       const askedMs = Math.min(asker.askedMs, madeMs)
       this.remove(asker)
       this.returning += 1
       const waitedMs = madeMs - askedMs
-      asker.resolve({ next, isCutOff, cells, marks, rounds, askedMs, waitedMs, wallMs, epoch })
+      const times = { askedMs, waitedMs, wallMs }
+      asker.resolve({ next, isCutOff, cells, marks, rounds, ...times, epoch, rowsEpoch })
     }
     for (const changes of answer.answers) {
       const question = this.byId.get(changes.id)

@@ -3,10 +3,13 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   isLocalLevel,
+  quorum,
+  type ReplicaRow,
   replicaBits,
   type Scheme,
 } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import type { RowHistory } from '../../cluster/topology/map-updates'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 import { type KeyFilter, prefixesOf } from './filter'
 
@@ -47,7 +50,11 @@ function groupOf(scheme: Scheme, level: WatchLevel, own: string): Scheme {
 }
 
 /** The number of replicas of which a majority acknowledges a write. */
-export function factorOf(view: ClusterView, { scheme, factor }: Row, level: WatchLevel): number {
+export function factorOf(
+  view: ClusterView,
+  { scheme, factor }: Pick<Row, 'scheme' | 'factor'>,
+  level: WatchLevel,
+): number {
   if (scheme === undefined) return factor
   return groupOf(scheme, level, view.ownDatacenter).reduce((sum, each) => sum + each.factor, 0)
 }
@@ -60,6 +67,12 @@ interface Groups {
   readonly count: number
   /** The members of all of them. */
   readonly seats: readonly number[]
+}
+
+/** The nodes of which a quorum has acknowledged each write of a row. */
+export interface HolderSet {
+  readonly ids: readonly string[]
+  readonly factor: number
 }
 
 /** Many feeds have the same partitions and level. */
@@ -76,6 +89,9 @@ export class WatchedReplicas {
   private verdicts: Map<string, boolean> | undefined
   /** The last result of `hasMovedSince`, which each feed needs. */
   private moves: { readonly epoch: number; readonly hasMoved: boolean } | undefined
+  /** The same for `holdersSince`. */
+  private past: { readonly epoch: number; readonly sets: HolderSet[] | undefined } | undefined
+  private latestVersion: number | undefined
 
   private constructor(
     readonly view: ClusterView,
@@ -148,11 +164,44 @@ export class WatchedReplicas {
     return this.isWitnessed(isKnown)
   }
 
+  /** Whether the level is a local one, and a datacenter is not this node's. */
+  isElsewhere(datacenter: string | undefined): boolean {
+    const { view, level } = this
+    return (
+      isLocalLevel(level) &&
+      datacenter !== undefined &&
+      view.hasDatacenters &&
+      datacenter !== view.ownDatacenter
+    )
+  }
+
   /** Whether one of the partitions has a row that is newer than an epoch. */
   hasRowsAfter(epoch: number): boolean {
-    const { view, first } = this
-    const end = first + (this.isSingle ? 1 : view.table.partitionCount)
-    return view.map.versions.subarray(first, end).some((version) => version > epoch)
+    this.latestVersion ??= this.view.map.versions
+      .subarray(this.first, this.end)
+      .reduce((latest, each) => Math.max(latest, each), 0)
+    return this.latestVersion > epoch
+  }
+
+  /**
+   * Returns the different holders that may have acknowledged writes in the maps after an epoch.
+   * Undefined if this node does not know all these maps.
+   */
+  holdersSince(epoch: number, history: RowHistory): readonly HolderSet[] | undefined {
+    if (this.past?.epoch === epoch) return this.past.sets
+    const rows = history(epoch, this.view.map.epoch)
+    const gone = new Set(
+      this.view.map.removed.flatMap((node) => (node.epoch > epoch ? [] : node.id)),
+    )
+    const byName = new Map<string, HolderSet>()
+    for (const [partition, row] of rows ?? []) {
+      if (partition < this.first || partition >= this.end) continue
+      const factor = factorOf(this.view, row, this.level)
+      const ids = this.countedIn(row).filter((id) => !gone.has(id))
+      if (ids.length >= quorum(factor)) byName.set(`${factor} of ${ids}`, { ids, factor })
+    }
+    this.past = { epoch, sets: rows && [...byName.values()] }
+    return this.past.sets
   }
 
   /** Whether a partition of the block may have changed its holders or factor since a view. */
@@ -177,6 +226,21 @@ export class WatchedReplicas {
     if (!this.view.hasDatacenters && !before.view.hasDatacenters) return false
     const names = new Set([...before.groups.present, ...this.groups.present])
     return names.size > 1
+  }
+
+  /** The sorted ids of the holders that count for the level. */
+  private countedIn(row: ReplicaRow): string[] {
+    const { view, level } = this
+    const group = row.scheme && groupOf(row.scheme, level, view.ownDatacenter)
+    const counts = (seat: number) =>
+      group?.some(({ datacenter }) => datacenter === view.datacenterOf(seat)) ?? true
+    const seats = row.holders.filter(counts)
+    return seats.map((seat) => view.map.seats[seat]!).sort()
+  }
+
+  /** One more than the last partition. */
+  private get end(): number {
+    return this.first + (this.isSingle ? 1 : this.view.table.partitionCount)
   }
 
   private describeHolders(): string {

@@ -121,11 +121,13 @@ export class Watcher {
 
   report(batch: WatchBatch): void {
     if (this.error !== undefined) return
-    if (batch.events.length === 0) {
-      // The batch has no events, so it only advances the cursor of the last waiting batch.
+    // A gap that the reader has not taken yet also stands for one that follows it directly.
+    const endsWithGap = this.waiting.at(-1)?.events.at(-1)?.type === 'gap'
+    if (batch.events.every(({ type }) => endsWithGap && type === 'gap')) {
+      // The batch has no new events, so it only advances the cursor of the last waiting batch.
       const last = this.waiting.pop()
       if (last === undefined) this.pass(batch)
-      else this.waiting.push({ ...batch, events: last.events })
+      else this.waiting.push({ ...last, ...batch, events: last.events })
       if (this.currentMs >= this.wantedMs) this.wakeReader()
       return
     }

@@ -8,6 +8,8 @@ const node = { partitionBits: 10 }
 const KEYS = Array.from({ length: 200 }, (_, i) => `key-${i}`)
 /** By then a node that is told to recover has done so. */
 const RECOVERED_MS = 15_000
+/** The map that follows the founding one skips the epochs that the lost voters may have used. */
+const RECOVERED_EPOCH = 100_002
 
 function epochs(cluster: SimulatedCluster): number[] {
   return cluster.contactPoints.flatMap((_, index) =>
@@ -109,7 +111,7 @@ describe('recovery', () => {
       expect(epochs(cluster)).toEqual([1])
       await cluster.run(cluster.restart(0, { recover: 1 }))
       await cluster.advance(RECOVERED_MS)
-      expect(epochs(cluster)).toEqual([2])
+      expect(epochs(cluster)).toEqual([RECOVERED_EPOCH])
       await cluster.run(cluster.members.change({ replicationFactor: 1, acceptLoss: true }))
       expect(await cluster.run(client.get('key'))).toBe('acknowledged by two')
     })
@@ -122,7 +124,7 @@ describe('recovery', () => {
         Promise.all([0, 1].map((index) => cluster.restart(index, { recover: true }))),
       )
       await cluster.advance(2 * RECOVERED_MS)
-      expect(epochs(cluster)).toEqual([2, 2])
+      expect(epochs(cluster)).toEqual([RECOVERED_EPOCH, RECOVERED_EPOCH])
       expect([0, 1].filter((index) => cluster.node(index).leadsVoters)).toHaveLength(1)
     })
   })
@@ -140,7 +142,7 @@ describe('recovery', () => {
         await cluster.run(cluster.restart(0))
       }
       await cluster.advance(RECOVERED_MS)
-      expect(cluster.node(0).epoch).toBe(2)
+      expect(cluster.node(0).epoch).toBe(RECOVERED_EPOCH)
       expect(cluster.node(0).leadsVoters).toBe(true)
     })
   })

@@ -75,6 +75,20 @@ describe('watch: cursors', () => {
     }
   })
 
+  test.each([
+    ['long', undefined, false],
+    ['short', undefined, true],
+    ['of a key', 'key', true],
+  ] as const)('%s: has its membership', (_, scope, isShort) => {
+    const membership = { departed: 300, epoch: 2 ** 32 - 1 }
+    for (const count of [1, 3]) {
+      const cursor = { ...drawCursor(new KeyedRandom(count, 'membership'), count), scope }
+      const plain = decodeCursor(encodeCursor(cursor, isShort))
+      const dated = decodeCursor(encodeCursor({ ...cursor, membership }, isShort))
+      expect(dated).toEqual({ ...plain, membership })
+    }
+  })
+
   test('of a key: keeps a replica that has left the cluster', () => {
     const cursor = { ...drawCursor(new KeyedRandom(1, 'key'), 3), scope: 'key' } as const
     const [left, ...ids] = cursor.nodes.keys()

@@ -50,7 +50,7 @@ function makeEarlier(cluster: SimulatedCluster, node: number): void {
   const { journals } = cluster.node(node).watches
   const changes = journals.changes.bind(journals)
   jest.spyOn(journals, 'changes').mockImplementation(async (params) => {
-    const { rounds: _, epoch: __, marks, ...rest } = await changes(params)
+    const { rounds: _, epoch: __, rowsEpoch: ___, marks, ...rest } = await changes(params)
     return { ...rest, marks: Buffer.from(marks.map((mark) => mark & ~ChangeMark.atomic)) }
   })
 }

@@ -9,7 +9,7 @@ import {
   keyHash,
 } from '@cassiopeia/protocol'
 import { replace } from '../../../../../test/sim/planted/planted-bug'
-import { byTier, deepOnly, IS_DEEP } from '../../../../../test/tiers'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { applyChange } from '../../../src/cluster/topology/map-change'
@@ -302,7 +302,8 @@ describe.each([
 
   test.each<readonly [number, string]>([
     [1, 'gap'],
-    ...('isPrefix' in terms || IS_DEEP ? [[SAFE_FACTOR, 'missed'] as const] : []),
+    // Below feature level 2, nothing shows that the factor was not lower in between.
+    ...('isPrefix' in terms ? [[SAFE_FACTOR, 'missed'] as const] : deepOnly([3, 'gap'] as const)),
   ])(
     `${name}: one of %d replicas leaves after a cursor: the event is '%s'`,
     async (factor, event) => {
@@ -479,26 +480,49 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     const scope = new FeedScope({ prefix: Buffer.from('k') }, undefined)
     scope.setView(viewOf(map), 0)
     scope.setView(viewOf(applyChange(map, { epoch: map.epoch, rows })), 1)
-    expect(scope.membership.epoch).toBe(map.epoch)
+    expect(scope.membership?.epoch).toBe(map.epoch)
     scope.drain(1, 2)
-    expect(scope.membership.epoch).toBe(map.epoch + 1)
+    expect(scope.membership?.epoch).toBe(map.epoch + 1)
   })
 
-  test('a key moves away and back, and a change comes before the map: none is skipped', async () => {
+  test.each([
+    ['a prefix', { isPrefix: true }],
+    ['one key at feature level 1', { featureLevelMax: 1 }],
+  ])(
+    '%s: the key moves away and back before the maps come: no change is skipped',
+    async (_, terms) => {
+      const body = async (scene: Scene) => {
+        const [first] = scene.replicas as [number]
+        const releasePolls = scene.delayPolls(3 - first)
+        await scene.cluster.advance(2_100)
+        const releaseMaps = scene.delayMaps()
+        await scene.move()
+        await scene.set('elsewhere')
+        await scene.move(first)
+        await scene.set('back')
+        await scene.cluster.advance(300)
+        releaseMaps()
+        releasePolls()
+      }
+      expect(await play(1, body, terms)).toEqual(['elsewhere', 'back'])
+    },
+  )
+
+  test('the factor falls and rises, and the only replica restarts before the maps come: a gap', async () => {
     const body = async (scene: Scene) => {
-      const [first] = scene.replicas as [number]
-      const releasePolls = scene.delayPolls(3 - first)
-      await scene.cluster.advance(2_100)
+      const { cluster } = scene
       const releaseMaps = scene.delayMaps()
-      await scene.move()
-      await scene.set('elsewhere')
-      await scene.move(first)
-      await scene.set('back')
-      await scene.cluster.advance(300)
+      await scene.setFactor(1)
+      const [only] = scene.replicas as [number]
+      scene.delayPolls(only)
+      await cluster.advance(2_100)
+      await scene.set('missed')
+      await scene.setFactor(2)
+      await cluster.run(cluster.restart(only))
+      await cluster.advance(1_000)
       releaseMaps()
-      releasePolls()
     }
-    expect(await play(1, body, { isPrefix: true })).toEqual(['elsewhere', 'back'])
+    expect(await play(2, body, { isPrefix: true })).toEqual(['gap'])
   })
 
   test('a row moves away and back between two views: it counts as moved', () => {
@@ -509,6 +533,35 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     scope.setView(viewOf(map), 0)
     scope.setView(viewOf(moveTo(moveTo(map, (first + 1) % 3), first)), 1)
     expect(scope.movedAfterEpoch(() => true)).toBe(map.epoch)
+  })
+})
+
+describe('watch: a cursor from feature level 1', () => {
+  const terms = { isPrefix: true, featureLevelMax: 1 }
+
+  test('the factor rises, and the first replica restarts: a gap', async () => {
+    const body = async (scene: Scene) => {
+      const [first] = scene.replicas as [number]
+      scene.stop()
+      await scene.set('missed')
+      await scene.setFactor(2)
+      await scene.cluster.run(scene.cluster.restart(first))
+      await scene.watch(0, scene.cursor)
+    }
+    expect(await play(1, body, terms)).toEqual(['gap'])
+  })
+
+  test('a node joins, takes a change and leaves: a gap', async () => {
+    const body = async (scene: Scene) => {
+      const { cluster } = scene
+      scene.stop()
+      await cluster.run(cluster.add())
+      await scene.move(3)
+      await scene.set('missed')
+      await cluster.run(cluster.drain(3))
+      await scene.watch(0, scene.cursor)
+    }
+    expect(await play(1, body, terms)).toEqual(['gap'])
   })
 })
 

@@ -8,7 +8,13 @@ import { cellOf } from '../../node/wire-client'
 /** A cluster of one node, which holds everything. */
 const row = { holders: [0], targets: [0], factor: 1, quorums: [] }
 const view = {
-  map: { seats: ['a'], members: [{ id: 'a' }], versions: new Uint32Array(16).fill(1) },
+  map: {
+    seats: ['a'],
+    members: [{ id: 'a' }],
+    removed: [],
+    epoch: 1,
+    versions: new Uint32Array(16).fill(1),
+  },
   everyone: [0],
   memberAt: () => ({ id: 'a' }),
   seatOf: () => 0,
@@ -21,7 +27,7 @@ const IDS = ['a', 'b', 'c']
 const rowOfThree = { holders: [0, 1, 2], targets: [0, 1, 2], factor: 3, quorums: [] }
 const viewOfThree = {
   ...view,
-  map: { seats: IDS, members: IDS.map((id) => ({ id })) },
+  map: { ...view.map, seats: IDS, members: IDS.map((id) => ({ id })) },
   everyone: [0, 1, 2],
   memberAt: (seat: number) => ({ id: IDS[seat] }),
   seatOf: (id: string) => IDS.indexOf(id),

@@ -38,7 +38,12 @@ class Pair {
   private poll: SharedPoll | undefined
 
   constructor(bytesMax = 1024 * 1024) {
-    const ports = { timers: this.ports.timers, nowMs: this.nowMs, wallMs: () => 0, epoch: () => 1 }
+    const ports = {
+      timers: this.ports.timers,
+      nowMs: this.nowMs,
+      wallMs: () => 0,
+      epochs: () => ({ epoch: 1 }),
+    }
     this.server = new PollServer(this.journal, bytesMax, ports)
   }
 

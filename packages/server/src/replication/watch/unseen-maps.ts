@@ -1,0 +1,50 @@
+import { type ClusterMap, FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
+import { EARLY_EPOCH, FIRST_EPOCH, type WatchCursor } from './cursor'
+import type { WatchedReplicas } from './watched-replicas'
+
+/** The last map that a feed has had before the present one, by itself or through its cursor. */
+export interface KnownMap {
+  readonly epoch: number
+  /** Whether later maps show if a factor has changed since, as they do from feature level 2 on. */
+  readonly recordsFactors: boolean
+}
+
+export function knownMapOf(map: ClusterMap): KnownMap {
+  return { epoch: map.epoch, recordsFactors: featureLevelOf(map) >= FeatureLevel.factorEpoch }
+}
+
+/** A cursor that names no epoch may be as old as the cluster. */
+export function knownMapIn({ scope, membership }: WatchCursor): KnownMap {
+  const epoch = membership?.epoch ?? FIRST_EPOCH
+  return {
+    epoch: Math.max(epoch, FIRST_EPOCH),
+    recordsFactors: scope !== undefined && epoch !== EARLY_EPOCH,
+  }
+}
+
+/** What the present map shows of the maps since a known one. */
+export interface UnseenMaps {
+  /** The nodes that have left the cluster. */
+  readonly departed: readonly string[]
+  /** Whether it is certain that no row has had another factor or scheme. */
+  readonly hasSameFactors: boolean
+  /** Whether a watched row may have had holders that neither of the two maps names. */
+  readonly mayHideHolders: boolean
+}
+
+/** Pure. */
+export function unseenSince(known: KnownMap, replicas: WatchedReplicas): UnseenMaps {
+  const { epoch, recordsFactors } = known
+  const { removed, factorEpoch = FIRST_EPOCH } = replicas.view.map
+  const departed = removed.filter((node) => node.epoch > epoch)
+  // Lost voters may have moved rows in maps that the others never got: see `afterLostVoters`.
+  // They cannot have moved the replicas of another datacenter.
+  const isAfterFork = departed.some(
+    (node) => node.epoch > epoch + 1 && !replicas.isElsewhere(node.datacenter),
+  )
+  return {
+    departed: departed.map(({ id }) => id),
+    hasSameFactors: recordsFactors && factorEpoch <= epoch,
+    mayHideHolders: isAfterFork || replicas.hasRowsAfter(epoch + 1),
+  }
+}
