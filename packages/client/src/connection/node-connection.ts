@@ -116,7 +116,7 @@ export class NodeConnection implements NodeHealth {
   hybrid: HybridReading = NO_READING
   readLatencyMs = 0
   writeLatencyMs = 0
-  pongedMs = Number.NEGATIVE_INFINITY
+  caughtUpMs = Number.NEGATIVE_INFINITY
   wroteMs = Number.NEGATIVE_INFINITY
   wroteSentMs = Number.NEGATIVE_INFINITY
   recoveredMs = Number.NEGATIVE_INFINITY
@@ -149,6 +149,10 @@ export class NodeConnection implements NodeHealth {
   private pingToken = 0
   private pingPending = false
   private pingSentMs = 0
+  /** When the last PING was sent that has been answered. */
+  private pongedMs = Number.NEGATIVE_INFINITY
+  /** PINGs follow each other until `caughtUpMs` has reached this time. */
+  private awaitedMs = Number.NEGATIVE_INFINITY
   private pongDoubted = false
   /** The round trip of the last PING, and the shorter one of the last two. */
   private lastPingMs = Number.POSITIVE_INFINITY
@@ -226,6 +230,12 @@ export class NodeConnection implements NodeHealth {
     const at = this.writer.begin(MessageType.PING, 8)
     this.writer.buffer.writeDoubleBE(this.pingToken, at)
     this.announceOutput()
+  }
+
+  /** Sends the PINGs that take `caughtUpMs` to a time, which must have passed. */
+  catchUp(timeMs: number): void {
+    this.awaitedMs = Math.max(this.awaitedMs, timeMs)
+    this.ping()
   }
 
   /** Sends everything that was enqueued in this turn. */
@@ -502,6 +512,7 @@ export class NodeConnection implements NodeHealth {
     if (!Number.isFinite(remoteMs + hybridMs)) throw protocolError('the PONG is malformed')
     if (!this.pingPending || buffer.readDoubleBE(from) !== this.pingToken) return
     this.pingPending = false
+    this.caughtUpMs = this.pongedMs
     this.pongedMs = this.pingSentMs
     const tookMs = this.receivedMs - this.pingSentMs
     this.roundTripMs = Math.min(this.lastPingMs, tookMs)
@@ -509,6 +520,7 @@ export class NodeConnection implements NodeHealth {
     this.observeHybrid(hybridMs, this.pingSentMs)
     this.owner.onAlive(this)
     this.observeRemote(remoteMs)
+    if (this.caughtUpMs < this.awaitedMs) this.ping()
   }
 
   /**

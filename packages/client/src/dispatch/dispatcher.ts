@@ -600,7 +600,8 @@ export class Dispatcher implements PoolOwner {
     const { connection, node, sentMs, deadlineMs } = attempt
     const isLate = nowMs >= deadlineMs + ATTEMPT_GRACE_MS
     if (!isLate || !this.givesUp(attempt, nowMs)) {
-      connection.ping()
+      if (isLate && !attempt.isOverdue) connection.catchUp(deadlineMs + ATTEMPT_GRACE_MS)
+      else connection.ping()
       if (connection.isResponsive(nowMs)) return
       // The answers of the other nodes show whether only this one is silent.
       for (const other of this.pool.connectionsBeside(node, operation.isLocal)) other.ping()

@@ -17,8 +17,11 @@ export interface NodeHealth {
   isResponsive(nowMs: number): boolean
   /** When its last bytes arrived. */
   readonly receivedMs: number
-  /** When the last PING was sent that it has answered. It has read everything before that. */
-  readonly pongedMs: number
+  /**
+   * It has read what was sent before this time, and its timers have run since. It takes two PINGs
+   * to show that: a busy node answers one before the timers that are due.
+   */
+  readonly caughtUpMs: number
   /** When it last acknowledged a write, and when that write had been sent. */
   readonly wroteMs: number
   readonly wroteSentMs: number
@@ -62,7 +65,7 @@ export function givesUp(
     return responding.some(isHealthy) || nowMs - attempt.silentAloneSinceMs >= steadyMs
   }
   // A node answers every request by its deadline, so the request or its answer was lost.
-  if (!attempt.isOverdue) return own.pongedMs > attempt.deadlineMs
+  if (!attempt.isOverdue) return own.caughtUpMs >= attempt.deadlineMs + ATTEMPT_GRACE_MS
   // A slow node acknowledges writes in their order. If later ones overtake, this one is stuck.
   const isOvertaken = own.wroteSentMs > (attempt.sentMs + attempt.deadlineMs) / 2
   const isSlow = nowMs - own.wroteMs < steadyMs && !isOvertaken

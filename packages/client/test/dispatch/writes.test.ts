@@ -40,6 +40,25 @@ describe('client: writes', () => {
     expect(ms).toBeLessThan(250 + 500 + 1_000 + 150)
   })
 
+  it('client: a busy node answers a PING before a late write: the write is not repeated', async () => {
+    const world = await World.make({ nodes: ['n1'] })
+    const client = await world.connected({ contactPoints: ['n1:9000'] })
+    const node = world.node('n1')
+    node.script = (request) => {
+      if (request.type !== PUT || puts(world).length > 1) return false
+      const [, endMs] = lifeOf(request, world.nowMs)
+      let latePings = 0
+      node.onPing = () => {
+        if (world.nowMs > endMs) latePings += 1
+        if (latePings === 2) request.fault(new CassioError('CASSIO_DISK_FULL', 'no space'))
+      }
+      return true
+    }
+    const error = await world.failure(client.set('k', 1))
+    expect([error.code, error.applied]).toEqual(['CASSIO_DISK_FULL', 'none'])
+    expect(puts(world).length).toBe(1)
+  })
+
   it('client: a write that no node answers: CASSIO_TIMEOUT, unknown, a cause for each attempt', async () => {
     const world = await World.make()
     const client = await world.connected()
