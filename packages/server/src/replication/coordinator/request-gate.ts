@@ -45,6 +45,11 @@ const TURN_REQUESTS = 16
  */
 const RATION_SHARE = 1 / 3
 const RATION_MAX = 256
+/**
+ * A node that is busy as a replica of other nodes' writes answers few requests of its own. So it
+ * has a second ration, in which this many stored cells count as one answer, as with three replicas.
+ */
+const CELLS_PER_ANSWER = 3
 
 export interface GateOptions {
   /** The limits for waiting requests, as for those in progress. */
@@ -70,6 +75,9 @@ export class RequestGate {
   private answeredAtMs = Number.NEGATIVE_INFINITY
   private probedAtMs = Number.NEGATIVE_INFINITY
   private ration = 0
+  private replicaRation = 0
+  /** `Counters.cellsTaken` at the last tick. */
+  private cellsTaken = 0
   private timer: Timer | undefined
   private isWaking = false
   private closed = false
@@ -97,6 +105,7 @@ export class RequestGate {
     if (this.timer === undefined) {
       this.formedAtMs = time.nowMs
       this.tickedAtMs = time.nowMs
+      this.cellsTaken = this.counters.cellsTaken
       this.timer = timers.after(TICK_MS, this.tick)
     }
     const isPatient = waiter.isPatient || time.nowMs - this.formedAtMs <= BURST_MS
@@ -183,6 +192,7 @@ export class RequestGate {
     const silentMs = nowMs - this.answeredAtMs
     if (silentMs <= STALL_MS) this.busyMs += Math.min(nowMs - this.tickedAtMs, STALL_MS)
     this.tickedAtMs = nowMs
+    this.countCells()
     this.sweep()
     invariant((this.waiting === 0) === (this.lines.size === 0), 'every waiter has a turn to come')
     if (this.waiting === 0) {
@@ -199,6 +209,12 @@ export class RequestGate {
     // Requests that fail are not reported to `onAnswered`.
     if (this.inProgress() < this.limit.value) this.wakeSoon()
     this.timer = this.ports.timers.after(TICK_MS, this.tick)
+  }
+
+  private countCells(): void {
+    const answers = (this.counters.cellsTaken - this.cellsTaken) / CELLS_PER_ANSWER
+    this.cellsTaken = this.counters.cellsTaken
+    this.replicaRation = Math.min(RATION_MAX, this.replicaRation + answers * RATION_SHARE)
   }
 
   /** Refuses the requests that are late, or have waited too long. */
@@ -221,8 +237,9 @@ export class RequestGate {
   private sheds(line: WaitQueue, sinceMs: number): boolean {
     if (this.busyMs - sinceMs < WAIT_MS || this.waiting <= BACKLOG_MIN) return false
     if (!line.isRationed) return true
-    if (this.ration < 1) return false
-    this.ration -= 1
+    if (this.ration < 1 && this.replicaRation < 1) return false
+    this.ration = Math.max(0, this.ration - 1)
+    this.replicaRation = Math.max(0, this.replicaRation - 1)
     return true
   }
 
