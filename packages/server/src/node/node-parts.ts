@@ -14,6 +14,7 @@ import {
   checkFeatureLevelMax,
   InlineWrites,
   openCellStore,
+  pendingBytesFor,
   type TombstoneProof,
 } from '@cassiopeia/storage'
 import { ClockWatch } from '../base/clock/clock-watch'
@@ -50,6 +51,7 @@ import { HintTransport } from '../replication/hints/hint-transport'
 import type { Hints } from '../replication/hints/hints'
 import { SerialService } from '../replication/paxos/serial-service'
 import { RepairState } from '../replication/repair/repair-state'
+import { AtomicShare } from '../replication/replica/atomic-share'
 import { HeldTombstones } from '../replication/replica/held-tombstones'
 import { LocalReplica } from '../replication/replica/local-replica'
 import { restoreLocks } from '../replication/replica/locked-keys'
@@ -276,6 +278,7 @@ async function openParts(
     const log = await PromiseLog.open(disk, path, local.promises, isSynced, inline, tuningOf(ports))
     await restoreLocks(store, local.promises)
     local.purges = purges
+    local.atomicShare = new AtomicShare(pendingBytesFor(settings.memoryBytesMax))
     local.reserved = new ReservedKeys(store, settings.partitionBits)
     local.keep = (promise) => log.keep(promise)
     const calls = new PeerCalls(ports.timers, time)

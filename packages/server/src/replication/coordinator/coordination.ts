@@ -165,6 +165,16 @@ export class Coordination {
     if (this.operations.partitionOperations >= PARTITION_OPERATIONS_MAX) throw this.overloaded()
   }
 
+  /**
+   * Whether a request should wait, because those in flight leave too few bytes for it.
+   * @param comingBytes The bytes of other requests that may be about to begin.
+   */
+  isFullFor(bytes: number, comingBytes: number): boolean {
+    const { operationBytesMax } = this.options
+    // A request that can never fit is refused instead.
+    return this.bytes + comingBytes + bytes > operationBytesMax && bytes <= operationBytesMax
+  }
+
   private refusalOf(bytes: number): CassioError | undefined {
     if (this.closed) return new CassioError('CASSIO_CLOSED', 'the node is stopping')
     this.judgeClock()
@@ -275,7 +285,7 @@ export class Coordination {
   /** Schedules `onDue` for the operation at `dueMs` or earlier, unless it has ended by then. */
   watch(operation: Operation, dueMs: number): void {
     this.wheel.add(operation.slot, dueMs)
-    if (this.timer === undefined && !this.closed) this.arm()
+    this.arm()
   }
 
   /**
@@ -374,12 +384,14 @@ export class Coordination {
     })
   }
 
+  /** Starts the wheel's timer, unless it runs: `onDue` may have started it by `watch`. */
   private arm(): void {
+    if (this.timer !== undefined || this.closed) return
     this.timer = this.ports.timers.after(TICK_MS, () => {
       this.timer = undefined
       const nowMs = this.ports.time.refresh()
       this.wheel.advance(nowMs, (slot) => this.onDue(this.operations.at(slot)))
-      if (this.wheel.size > 0 && !this.closed) this.arm()
+      if (this.wheel.size > 0) this.arm()
     })
   }
 }

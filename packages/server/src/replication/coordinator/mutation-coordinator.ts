@@ -11,6 +11,7 @@ import {
 import { sendMutation } from '../replica/replica-channel'
 import { MUTATION_BYTES_MAX } from '../replica/slice'
 import { placeCells, storeMutation } from '../replica/store-mutation'
+import { BusyReplicas } from './busy-replicas'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
 import type { MutationOperation } from './operation'
 import { isIn } from './read-core'
@@ -36,9 +37,11 @@ export class MutationCoordinator {
   lingering = 0
   private lingeringBytes = 0
   private readonly remote: RemoteWrites
+  private readonly busy: BusyReplicas
 
   constructor(private readonly shared: Coordination) {
     this.remote = new RemoteWrites(shared)
+    this.busy = new BusyReplicas(shared, this.remote)
   }
 
   /** See `PartitionAccess.mutate`. */
@@ -112,6 +115,8 @@ export class MutationCoordinator {
     if (write.acknowledged) {
       if (isEarly) shared.watch(write, write.deadlineMs)
       else if (!this.remote.lingers(write)) this.settle(write)
+    } else if (write.core.isPaused) {
+      this.sendNearby(write, this.busy.resume(write))
     } else if (isEarly) {
       this.remote.hedge(write)
       this.remote.watch(write, write.deadlineMs)
@@ -132,16 +137,22 @@ export class MutationCoordinator {
   }
 
   private send(write: MutationOperation): void {
-    const { core, view, members, partition, cells, remote } = write
+    const { core, members, remote } = write
     core.begin(members.length, write.quorum, true)
     if (remote !== 0) this.remote.send(write, this.lingersMoreThan(REMOTE_LINGERING_SHARE))
+    this.sendNearby(write, ~remote)
+  }
+
+  /** Sends the cells to these replicas of this datacenter, and takes the next step. */
+  private sendNearby(write: MutationOperation, replicas: number): void {
+    const { core, view, members, partition, cells } = write
     members.forEach((member, replica) => {
-      if (isIn(remote, replica)) return
+      if (!isIn(replicas, replica)) return
       const peer = view.peers[member]
       if (member === view.ownIndex) this.writeSelf(write, replica)
       else if (peer !== undefined && sendMutation(peer, write, WriteMode.write, partition, cells)) {
         core.sent(replica)
-      }
+      } else if (peer?.isUsable === true) core.onLinkFull(replica)
     })
     this.proceed(write)
   }
@@ -162,7 +173,7 @@ export class MutationCoordinator {
     if (write.acknowledged) {
       if (core.pending === 0) this.settle(write)
     } else if (core.isReached) this.acknowledge(write)
-    else if (core.mayReach) return
+    else if ((core.busy !== 0 && this.busy.awaits(write)) || core.mayReach) return
     // The mutation begins anew with the newer map.
     else if (core.isOutdated) this.shared.awaitMap(write)
     else this.giveUp(write, 'CASSIO_FAILED')

@@ -66,6 +66,18 @@ export class RemoteWrites {
     if (route.hedgeMs < write.deadlineMs) this.shared.watch(write, route.hedgeMs)
   }
 
+  /** Sends a write to replicas that have refused it for lack of space. */
+  sendAgain(write: Write, replicas: number): void {
+    const { view, row, members, core } = write
+    const live = replicas & view.liveAmong(members)
+    for (const all of remoteReplicasOf(view, row).byDatacenter.values()) {
+      if ((all & live) === 0 || !this.dispatch(write, all & live)) continue
+      members.forEach((_, replica) => {
+        if (isIn(all & live, replica)) core.sent(replica)
+      })
+    }
+  }
+
   /** Makes an unacknowledged write due at this time, or at that of its hedge if it is earlier. */
   watch(write: Write, dueMs: number): void {
     const hasHedge = (write.core.pending & write.remote) !== 0

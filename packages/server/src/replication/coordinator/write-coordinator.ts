@@ -34,6 +34,7 @@ import { isMajority } from '../../cluster/topology/row-levels'
 import { writeRefusal, writtenOutcome } from '../replica/local-replica'
 import { isLater } from '../replica/promises'
 import { sendWriteOperation } from '../replica/replica-channel'
+import { BusyReplicas } from './busy-replicas'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
 import { type Requester, serialOf, slotOf, ticketOf, WriteOperation } from './operation'
 import { settleStampedWrite, writeAsSerial } from './plain-operations'
@@ -90,6 +91,7 @@ export class WriteCoordinator implements WriteSink {
   private readonly cutoff = Buffer.alloc(STAMP_BYTES)
   private readonly pages = new MemoryPages()
   private readonly remote: RemoteWrites
+  private readonly busy: BusyReplicas
   private readonly usesSingleReplica: boolean
   private readonly lingeringMax: number
   private readonly overdueMs: number
@@ -97,6 +99,7 @@ export class WriteCoordinator implements WriteSink {
   constructor(private readonly shared: Coordination) {
     this.usesSingleReplica = usesShortcut(shared.ports, 'coordinator.single-replica')
     this.remote = new RemoteWrites(shared)
+    this.busy = new BusyReplicas(shared, this.remote)
     const tuning = tuningOf(shared.ports)
     const lingeringMax = Math.floor(shared.options.operationsMax * LINGERING_SHARE)
     this.lingeringMax = tuning.threshold('coordinator.lingering-writes', lingeringMax, 0)
@@ -376,6 +379,10 @@ export class WriteCoordinator implements WriteSink {
       else if (!this.remote.lingers(write)) this.settle(write)
       return
     }
+    if (write.core.isPaused) {
+      this.sendNearby(write, this.busy.resume(write))
+      return
+    }
     const isStalled = !write.isWaiting && this.remote.hedge(write)
     if (isStalled && !this.shared.stall(write)) this.timeOut(write)
     else if (nowMs < write.deadlineMs) this.remote.watch(write, write.deadlineMs)
@@ -426,16 +433,24 @@ export class WriteCoordinator implements WriteSink {
 
   private send(write: WriteOperation): void {
     invariant(write.core.pending === 0, 'a round begins with no replica asked')
-    const { core, view, members, remote } = write
+    const { remote } = write
     if (remote !== 0) this.remote.send(write, this.lingersMoreThan(REMOTE_LINGERING_SHARE))
+    this.sendNearby(write, ~remote)
+  }
+
+  /** Sends the write to these replicas of this datacenter, and takes the next step. */
+  private sendNearby(write: WriteOperation, replicas: number): void {
+    const { core, view, members } = write
     for (let replica = 0; replica < members.length; replica += 1) {
+      if (!isIn(replicas, replica)) continue
       const member = members[replica]!
       if (member === view.ownIndex) {
         core.sent(replica)
         this.writeSelf(write, replica)
-      } else if (!isIn(remote, replica)) {
+      } else {
         const peer = view.peers[member]
         if (peer !== undefined && sendWriteOperation(peer, write)) core.sent(replica)
+        else if (peer?.isUsable === true) core.onLinkFull(replica)
       }
     }
     this.perform(write, core.judge())
@@ -458,6 +473,7 @@ export class WriteCoordinator implements WriteSink {
       if (write.core.pending === 0) this.settle(write)
     } else if (step === WriteStep.written) this.acknowledge(write)
     else if (step === WriteStep.restamp) this.restamp(write)
+    else if (write.core.busy !== 0 && step !== WriteStep.serial && this.busy.awaits(write)) return
     else if (step === WriteStep.wait) return
     // By now the client may have sent an overdue write again.
     else if (write.isOverdue) this.timeOut(write)

@@ -17,7 +17,8 @@ import {
  * 3. If one of them has a newer version, the write is stamped again above that one, and goes back
  *    to step 1. Two quorums share a replica. So a write that begins after another was acknowledged
  *    at QUORUM always sees the other's stamp, and ends above it, whatever the clocks say.
- * 4. If too few replicas are left to reach the level, the write fails.
+ * 4. If too few replicas are left to reach the level, the write fails. Replicas that only had no
+ *    space get it again first: see `BusyReplicas`.
  *
  * Step 3 is needed only once. A version above the second stamp was not acknowledged when the write
  * began, so the two writes are concurrent, and either may count as the later one.
@@ -73,6 +74,11 @@ export class WriteCore {
   isOutdated = false
   /** The replicas that have not answered yet, as bits. */
   pending = 0
+  /** The replicas that count and had no space for the write, as bits. */
+  busy = 0
+  /** Whether the round pauses for these replicas, and how often it has. */
+  isPaused = false
+  pauses = 0
   private isBelowCutoff = false
   /** A replica has reported a SERIAL operation. */
   private metSerial = false
@@ -98,6 +104,9 @@ export class WriteCore {
     this.holding = 0
     this.isOutdated = false
     this.pending = 0
+    this.busy = 0
+    this.isPaused = false
+    this.pauses = 0
     this.dominated = false
     this.isBelowCutoff = false
     this.metSerial = false
@@ -105,9 +114,32 @@ export class WriteCore {
 
   /** Call it when the write has been sent to a replica. */
   sent(replica: number): void {
-    invariant(this.outcomes[replica] === UNSENT, 'a replica gets a write once in a round')
+    const outcome = this.outcomes[replica]
+    invariant(
+      outcome === UNSENT || outcome === ReplicaOutcome.overloaded,
+      'a replica gets a write again only if it had no space for it',
+    )
     this.outcomes[replica] = PENDING
     this.pending |= 1 << replica
+  }
+
+  /** Call it instead of `sent` if too much output waits for the replica. */
+  onLinkFull(replica: number): void {
+    if (this.counts(replica)) this.busy |= 1 << replica
+  }
+
+  pause(): void {
+    invariant(this.busy !== 0 && !this.isPaused, 'a round pauses once for its busy replicas')
+    this.isPaused = true
+    this.pauses += 1
+  }
+
+  /** @returns the replicas that were busy. Their refusals stand until `sent` is called. */
+  resume(): number {
+    const { busy } = this
+    this.busy = 0
+    this.isPaused = false
+    return busy
   }
 
   /** Whether a replica's answer is still missing. */
@@ -128,7 +160,8 @@ export class WriteCore {
     this.pending &= ~(1 << replica)
     if (this.isHeldBy(replica)) this.holding |= 1 << replica
     if (outcome !== ReplicaOutcome.applied && this.counts(replica)) {
-      this.noteObstacle(outcome, newest!, newestAt)
+      if (outcome === ReplicaOutcome.overloaded) this.busy |= 1 << replica
+      else this.noteObstacle(outcome, newest!, newestAt)
     }
     return this.judge()
   }
@@ -239,6 +272,11 @@ export class WriteCore {
   /** Whether the missing answers can still complete the level. */
   get mayReach(): boolean {
     return this.quorum.joint.isMet(this.holding | this.pending)
+  }
+
+  /** Whether they can together with the busy replicas. */
+  get mayReachLater(): boolean {
+    return this.quorum.joint.isMet(this.holding | this.pending | this.busy)
   }
 
   private noteNewer(stamp: Buffer, at: number): void {

@@ -27,6 +27,11 @@ interface Waiting {
 
 /** Nodes of all releases accept this many calls in a message. */
 export const CALLS_MAX = 256
+/**
+ * A cell leaves as much space on its link as it takes, up to this size. That is kept for plain
+ * writes, which try again less often than rounds.
+ */
+const SPARED_BYTES_MAX = 1.25 * 1024 * 1024
 
 /**
  * Combines calls that are made to a node at the same moment into one message. This costs little
@@ -48,7 +53,7 @@ export class PeerBatches implements Pick<PeerCalls, 'call'> {
   ): Promise<unknown> {
     const { batchesCalls, batchBytes } = this.tuning
     if (peer === undefined || !batchesCalls || cellBytesOf(params) > batchBytes / 4) {
-      return this.calls.call(peer, method, params, timeoutMs)
+      return this.callNow(peer, [method, params], cellBytesOf(params), timeoutMs)
     }
     return new Promise((resolve, reject) => {
       const waiting = this.waiting.get(peer)
@@ -75,7 +80,25 @@ export class PeerBatches implements Pick<PeerCalls, 'call'> {
   }
 
   private sendAlone(peer: PeerLink, { call, resolve, reject }: Waiting, timeoutMs: number): void {
-    this.calls.call(peer, ...call, timeoutMs).then(resolve, reject)
+    this.callNow(peer, call, cellBytesOf(call[1]), timeoutMs).then(resolve, reject)
+  }
+
+  /**
+   * Refuses cells for which the link has no space, as a busy replica would. Too much output would
+   * close the link, and every request on it would fail.
+   */
+  private callNow(
+    peer: PeerLink | undefined,
+    call: BatchedCall,
+    cellBytes: number,
+    timeoutMs: number,
+  ): Promise<unknown> {
+    const neededBytes = cellBytes + Math.min(cellBytes, SPARED_BYTES_MAX)
+    if (cellBytes === 0 || peer?.open !== true || peer.hasBudgetFor(neededBytes)) {
+      return this.calls.call(peer, ...call, timeoutMs)
+    }
+    const message = `${peer.name}: too much output waits for it`
+    return Promise.reject(new CassioError('CASSIO_OVERLOADED', message))
   }
 
   private async sendTogether(
@@ -85,7 +108,8 @@ export class PeerBatches implements Pick<PeerCalls, 'call'> {
   ): Promise<void> {
     try {
       const params = { calls: batch.map(({ call }) => call) }
-      const answers = (await this.calls.call(peer, 'serial-many', params, timeoutMs)) as unknown
+      const bytes = batch.reduce((sum, { call }) => sum + cellBytesOf(call[1]), 0)
+      const answers = await this.callNow(peer, ['serial-many', params], bytes, timeoutMs)
       if (!Array.isArray(answers) || answers.length !== batch.length) {
         throw new CassioError('CASSIO_PROTOCOL', `${peer.name}: the answer is malformed`)
       }

@@ -579,8 +579,8 @@ export class SerialService {
    * is asked again as long as it is responsive: rounds of this node would conflict with the
    * leader's and delay both.
    * @returns undefined if the other node is silent, has a wrong clock, or does not reach the other
-   * replicas. This node may carry out the call then: the other one may have done so, but will not
-   * begin any more.
+   * replicas, or if its link is full. This node may carry out the call then: the other one may have
+   * done so, but will not begin any more.
    * @throws CassioError of that node.
    */
   forward(
@@ -589,6 +589,9 @@ export class SerialService {
     deadlineMs: number,
   ): Promise<SerialAnswer | undefined> {
     const { calls } = this.parts
+    const { command } = params
+    const isTooMuch = command.do === 'set' && !leader.hasBudgetFor(command.value.bytes.length)
+    if (isTooMuch) return Promise.resolve(undefined)
     return this.askUntilSilent(leader, params, deadlineMs, (each, givenMs) =>
       calls.call(leader, 'serial', each, givenMs),
     ) as Promise<SerialAnswer | undefined>

@@ -14,6 +14,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Counters } from '../../base/common/counters'
+import { AtomicShare } from './atomic-share'
 import { copyOfStamp, keepsOut, type OpenPromise, Promises } from './promises'
 import type { PurgeRecord } from './purge-record'
 import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
@@ -84,6 +85,7 @@ export class LocalReplica {
   readonly closed = new Set<number>()
   keyspaces: KeyspaceCells = NO_KEYSPACES
   reserved: ReservedKeys | undefined
+  atomicShare: AtomicShare = new AtomicShare(Number.POSITIVE_INFINITY)
   /** Makes a promise durable. */
   keep: (promise: OpenPromise) => Promise<void> = async () => {}
   /**
@@ -215,7 +217,10 @@ export class LocalReplica {
       return ReplicaOutcome.promised
     }
     if (this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
-    this.give(promise, mode, cell, at, partition, hash, sink, token, parent)
+    const atomicBytes = AtomicShare.bytesOf(mode, cell, at)
+    if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
+    const counted = this.atomicShare.counting(atomicBytes, sink)
+    this.give(promise, mode, cell, at, partition, hash, counted, token, parent)
     return undefined
   }
 
@@ -277,10 +282,14 @@ export class LocalReplica {
     }
     if (this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
     const bytes = cells.reduce((sum, { cell }) => sum + cell.length, 0)
+    const atomicBytesOf = (cell: Buffer) => AtomicShare.bytesOf(WriteMode.write, cell, 0)
+    const atomicBytes = cells.reduce((sum, { cell }) => sum + atomicBytesOf(cell), 0)
+    if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
     const give = () => {
       cells.forEach(({ cell, partition, hash }, i) => {
         const promise = this.promiseAbout(hash, cell, 0)
-        this.give(promise, WriteMode.write, cell, 0, partition, hash, sink, i)
+        const counted = this.atomicShare.counting(atomicBytesOf(cell), sink)
+        this.give(promise, WriteMode.write, cell, 0, partition, hash, counted, i)
       })
     }
     return store.group(

@@ -117,7 +117,7 @@ export interface KeyServiceParts {
 
 /**
  * The most bytes of changes in progress. It is a quarter of what a store accepts at a time
- * (`pendingBytesMax`), even if all nodes write to it.
+ * (`pendingBytesMax`), so that they seldom have to be sent again, even if all nodes write to it.
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
 /**
@@ -143,8 +143,7 @@ const READ_ATTEMPTS_MAX = 2
 
 /**
  * Reads and changes the cluster's keys for all protocols, with promises. Requests first wait here
- * until there is memory for their values, so neither the coordinator nor the store refuses them as
- * overloaded.
+ * until there is memory for their values, so the coordinator does not refuse them as overloaded.
  */
 export class KeyService {
   /** Limits the changes in progress. */
@@ -194,7 +193,14 @@ export class KeyService {
     )
     const bytesMax = Math.min(changeBytes, settings.operationsMax * SMALLEST_BYTES)
     const pipelinedBytesMax = Math.min(bytesMax, Math.floor(pendingBytes * PIPELINED_SHARE_MAX))
-    this.budget = new RequestBudget(bytesMax, timers, () => time.refresh(), pipelinedBytesMax)
+    this.budget = new RequestBudget(
+      bytesMax,
+      timers,
+      () => time.refresh(),
+      pipelinedBytesMax,
+      // Plain writes of the SDK are not in the budget, and may fill the coordinator.
+      (bytes, takenBytes) => owner.coordinator.shared.isFullFor(bytes, takenBytes),
+    )
     this.values = new ValueBudget(outputBudget, timers, () => time.refresh())
   }
 

@@ -11,6 +11,8 @@ export interface BudgetWaiter {
  * Each request counts this much more than its bytes, so that many small ones also reach the limit.
  */
 export const OVERHEAD_BYTES = 64
+/** How soon requests try again if others than those of the budget have kept them waiting. */
+const RECHECK_MS = 5
 
 /**
  * Limits the bytes of requests in progress, over all connections that share it. Redis clients do
@@ -20,6 +22,7 @@ export const OVERHEAD_BYTES = 64
 export class RequestBudget {
   private bytes = 0
   private waiting: BudgetWaiter[] = []
+  private recheck: Timer | undefined
 
   constructor(
     private readonly bytesMax: number,
@@ -28,6 +31,8 @@ export class RequestBudget {
     private readonly nowMs: () => number,
     /** A lower limit for connections that already have a request in progress. */
     private readonly pipelinedBytesMax: number = bytesMax,
+    /** Asks about a further limit, which the budget's requests share with others. */
+    private readonly isFullFor?: (bytes: number, takenBytes: number) => boolean,
   ) {}
 
   /**
@@ -39,6 +44,14 @@ export class RequestBudget {
     const bytesMax = isPipelined ? this.pipelinedBytesMax : this.bytesMax
     if (this.bytes > 0 && this.bytes + taken > bytesMax) {
       this.waiting.push(waiter)
+      return false
+    }
+    if (this.isFullFor?.(taken, this.bytes) === true) {
+      this.waiting.push(waiter)
+      this.recheck ??= this.timers.after(RECHECK_MS, () => {
+        this.recheck = undefined
+        this.wake()
+      })
       return false
     }
     this.bytes += taken
@@ -55,7 +68,7 @@ export class RequestBudget {
     while (!this.take(bytes, { goOn: () => goOn() })) {
       const leftMs = untilMs - this.nowMs()
       if (leftMs <= 0) {
-        const message = `${this.bytes} bytes of requests are in progress here already`
+        const message = 'too many bytes of requests are in progress here already'
         throw new CassioError('CASSIO_OVERLOADED', message, { applied: 'none' })
       }
       if (leftMs < Number.POSITIVE_INFINITY) timer ??= this.timers.after(leftMs, () => goOn())
@@ -70,7 +83,10 @@ export class RequestBudget {
     this.bytes -= bytes + OVERHEAD_BYTES
     invariant(this.bytes >= 0, 'requests return the bytes that they took')
     // Waits until half of the limit is free, so that several requests can continue together.
-    if (this.waiting.length === 0 || this.bytes > this.bytesMax / 2) return
+    if (this.waiting.length > 0 && this.bytes <= this.bytesMax / 2) this.wake()
+  }
+
+  private wake(): void {
     const { waiting } = this
     this.waiting = []
     for (const waiter of waiting) waiter.goOn()

@@ -1,0 +1,64 @@
+import { jitteredBackoffMs } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
+import type { Coordination } from './coordination'
+import type { MutationOperation, WriteOperation } from './operation'
+import type { RemoteWrites } from './remote-writes'
+
+/** A store commits a batch within a few milliseconds, and then has space again. */
+const PAUSE_MIN_MS = 10
+/** Longer pauses would leave the space to newer writes, and to atomic operations. */
+const PAUSE_MAX_MS = 80
+
+type Write = WriteOperation | MutationOperation
+
+/**
+ * Sends writes and mutations again to replicas that had no space for them, in their store or on the
+ * link to them. All coordinators, atomic operations, hints and repair share that space, so no limit
+ * on one node's requests can keep it free.
+ *
+ * The cell keeps its stamp, and is sent only before its deadline. So for a replica the later copy
+ * is the same as a first one that the network has delayed.
+ *
+ * Rejected: a queue at the replica. It needs the memory that the replica lacks, while the
+ * coordinator holds the cell anyway.
+ */
+export class BusyReplicas {
+  constructor(
+    private readonly shared: Coordination,
+    private readonly remote: RemoteWrites,
+  ) {}
+
+  /**
+   * Begins a pause if busy replicas can still complete the level in time. The write is due then.
+   * @returns whether the write goes on waiting.
+   */
+  awaits(write: Write): boolean {
+    const { core, deadlineMs } = write
+    if (core.isOutdated || !core.mayReachLater) return false
+    if (core.isPaused) return true
+    const { time, random } = this.shared.ports
+    const pauseMs = jitteredBackoffMs(core.pauses, PAUSE_MIN_MS, PAUSE_MAX_MS, random.unit())
+    if (time.nowMs + 2 * pauseMs + write.distanceMs >= deadlineMs) {
+      // No time is left for another copy. The last answers may show that nothing was applied.
+      return core.holding === 0 && core.pending !== 0
+    }
+    core.pause()
+    this.remote.watch(write, time.nowMs + pauseMs)
+    return true
+  }
+
+  /**
+   * Ends the pause, and sends the write to busy replicas in other datacenters.
+   * @returns the busy replicas nearby, as bits. The caller sends it to those.
+   */
+  resume(write: Write): number {
+    invariant(!write.acknowledged, 'an acknowledged write leaves hints instead')
+    const { core, remote, deadlineMs } = write
+    const busy = core.resume()
+    // The process may have been stopped meanwhile.
+    const replicas = this.shared.ports.time.nowMs < deadlineMs ? busy : 0
+    if ((replicas & remote) !== 0) this.remote.sendAgain(write, replicas & remote)
+    this.remote.watch(write, deadlineMs)
+    return replicas & ~remote
+  }
+}
