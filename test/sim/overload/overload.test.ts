@@ -33,14 +33,15 @@ async function prepare(cluster: SimulatedCluster, door: Door, workers = 150) {
   return { load, maximum }
 }
 
-const CASES: readonly (readonly [door: string, times: number])[] = [
+const CASES: readonly (readonly [door: string, times: number, seeds?: number])[] = [
   ['writes of the SDK', 2],
-  ['writes of the SDK', 10],
+  ['writes of the SDK', 10, byTier(1, 6)],
   ['reads of the SDK', 10],
   ...deepOnly(['increments of the SDK', 10]),
   ['Redis', 2],
   ...deepOnly(['Redis', 10]),
-  ['HTTP', 10],
+  // With the second seed, one node does little but store the writes of the others.
+  ['HTTP', 10, byTier(2, 6)],
   ...deepOnly(['HTTP', 2]),
 ]
 
@@ -58,9 +59,9 @@ async function appliedOf(cluster: SimulatedCluster, load: Load): Promise<string[
 }
 
 describe('overload', () => {
-  for (const [name, times] of CASES) {
+  for (const [name, times, seeds = 1] of CASES) {
     const title = `overload: ${name} at ${times} times the maximum: 80 % of it is done, the rest refused, and it ends`
-    testSeeds(title, 1, async (seed) => {
+    testSeeds(title, seeds, async (seed) => {
       const cluster = await startCluster({ simulated: true, seed })
       const door = await DOORS[name]!(cluster)
       const { load, maximum } = await prepare(cluster, door)
@@ -79,14 +80,8 @@ describe('overload', () => {
       expect(timeOf(after, 0.99)).toBeLessThan(200)
       if (!name.startsWith('reads')) expect(await appliedOf(cluster, load)).toEqual([])
 
-      // One message for both promises, so that a known failure of one does not hide the other.
-      const share = load.goodput(startMs, endMs) / maximum
-      const slowestMs = timeOf(load.with('refused'), 1)
-      const missed = [
-        ...(share > 0.8 ? [] : [`only ${Math.floor(100 * share)} % is done`]),
-        ...(slowestMs < 2_000 ? [] : [`a refusal takes ${Math.floor(slowestMs)} ms`]),
-      ]
-      if (missed.length > 0) throw new Error(missed.join(', and '))
+      expect(load.goodput(startMs, endMs) / maximum).toBeGreaterThan(0.8)
+      expect(timeOf(load.with('refused'), 1)).toBeLessThan(2_000)
     })
   }
 

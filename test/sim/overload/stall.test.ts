@@ -1,6 +1,7 @@
 import type { ClientOptions } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { chooseSeed, testSeeds } from '../../seed'
+import { byTier } from '../../tiers'
 import { sdkDoor } from './doors'
 import { Load, timeOf } from './open-loop'
 
@@ -65,7 +66,7 @@ async function costOf(
 describe('stall', () => {
   for (const [name, stall] of Object.entries(STALLS)) {
     const title = `stall: ${name}: the writes cost little more than with a client that just waits`
-    testSeeds(title, 1, async (seed) => {
+    testSeeds(title, byTier(1, 6), async (seed) => {
       const patientMs = await costOf(stall, { attemptTimeoutMs: 5_000 }, seed)
       expect((await costOf(stall, {}, seed)) / patientMs).toBeLessThan(1.5)
     })

@@ -1,11 +1,20 @@
+import { NodeConnection } from '../../../packages/client/src/connection/node-connection'
 import { Dispatcher } from '../../../packages/client/src/dispatch/dispatcher'
 import { NodeCapacity } from '../../../packages/client/src/dispatch/node-capacity'
+import { BusyReplicas } from '../../../packages/server/src/replication/coordinator/busy-replicas'
+import { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
 import { RequestGate } from '../../../packages/server/src/replication/coordinator/request-gate'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
+import { PeerBatches } from '../../../packages/server/src/replication/paxos/peer-batches'
+import { AtomicShare } from '../../../packages/server/src/replication/replica/atomic-share'
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const STALL = { rig: 'tests', suites: ['test/sim/overload/stall'] } as const
 const OVERLOAD = { rig: 'tests', suites: ['test/sim/overload/overload'] } as const
+const BUSY = {
+  rig: 'tests',
+  suites: ['packages/server/test/replication/coordinator/busy-replicas'],
+} as const
 
 /** Bugs that make a slow cluster do less than it can. */
 export const OVERLOAD_BUGS: readonly PlantedBug[] = [
@@ -40,5 +49,89 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
     name: 'the SDK sends an overloaded node every call',
     tests: 'writes of the SDK at 10',
     plant: () => replace(NodeCapacity, 'isReached', () => () => false),
+  },
+  {
+    ...STALL,
+    name: 'the wheel of deadlines starts a timer although it has one',
+    tests: 'disks stall',
+    plant: () =>
+      replace(
+        Coordination,
+        'arm',
+        (arm) =>
+          function (this: { timer: unknown }) {
+            this.timer = undefined
+            arm.call(this)
+          },
+      ),
+  },
+  {
+    ...OVERLOAD,
+    name: 'the SDK takes a write for lost after one PONG',
+    tests: 'writes of the SDK at 10',
+    plant: () =>
+      replace(
+        NodeConnection,
+        'onPong',
+        (onPong) =>
+          function (this: { caughtUpMs: number; pongedMs: number }, ...pong: unknown[]) {
+            onPong.apply(this, pong)
+            this.caughtUpMs = this.pongedMs
+          },
+      ),
+  },
+  {
+    ...OVERLOAD,
+    name: "a node's work as a replica permits no refusals",
+    tests: 'HTTP at 10',
+    plant: () => replace(RequestGate, 'countCells', () => () => undefined),
+  },
+  {
+    ...BUSY,
+    name: 'a write fails as soon as its replicas have no space',
+    tests: 'beside GETSETs',
+    plant: () => replace(BusyReplicas, 'awaits', () => () => false),
+  },
+  {
+    ...BUSY,
+    name: 'a write is sent to busy replicas after its deadline',
+    tests: 'the coordinator stops',
+    plant: () =>
+      replace(
+        BusyReplicas,
+        'resume',
+        (resume) =>
+          function (this: BusyReplicas, write: { core: { busy: number } }) {
+            const { busy } = write.core
+            resume.call(this, write)
+            return busy
+          },
+      ),
+  },
+  {
+    ...BUSY,
+    name: 'large cells of rounds may fill the whole store',
+    tests: 'beside GETSETs',
+    plant: () => replace(AtomicShare, 'fits', () => () => true),
+  },
+  {
+    ...BUSY,
+    name: 'rounds send cells to a link that is full',
+    tests: 'beside GETSETs',
+    plant: () =>
+      replace(
+        PeerBatches,
+        'callNow',
+        (callNow) =>
+          function (this: PeerBatches, peer: unknown, call: unknown, _: number, timeoutMs: number) {
+            return callNow.call(this, peer, call, 0, timeoutMs)
+          },
+      ),
+  },
+  {
+    ...BUSY,
+    name: 'a SET does not wait for a coordinator that is full',
+    tests: 'beside writes of the SDK',
+    plant: () => replace(Coordination, 'isFullFor', () => () => false),
   },
 ]
