@@ -7,7 +7,6 @@
  *
  * It needs Linux. `--cgroup` is a memory cgroup in which it may make others. Each node then runs in
  * one of that size, and has to find its limit; otherwise it gets `--total-memory-bytes`.
- * Below 1024 MiB, run it with MALLOC_MMAP_THRESHOLD_=131072, as docs/operating/sizing.md advises.
  */
 const { setTimeout: sleep } = require('node:timers/promises')
 const Redis = require('ioredis')

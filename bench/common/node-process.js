@@ -1,6 +1,14 @@
 /** A node as a process on loopback that can be killed and started again, and what it has used. */
 const { spawn } = require('node:child_process')
-const { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } = require('node:fs')
+const {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+} = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join, resolve } = require('node:path')
 const { cpuMicros } = require('./cpu-time')
@@ -9,6 +17,13 @@ const { freePorts, stop } = require('./processes')
 const ROOT = resolve(__dirname, '../..')
 /** A node prints one line when it listens, and another when its cluster has formed. */
 const LINES_WHEN_FORMED = 2
+
+/** The id of the child of a process that runs the same program, if there is one. */
+function nodeBelow(pid) {
+  const path = `/proc/${pid}/task/${pid}/children`
+  const children = existsSync(path) ? readFileSync(path, 'latin1').split(' ').filter(Boolean) : []
+  return children.find((id) => readlinkSync(`/proc/${id}/exe`) === readlinkSync(`/proc/${pid}/exe`))
+}
 
 class NodeProcess {
   /**
@@ -74,17 +89,20 @@ class NodeProcess {
 
   /** The process's usage since its start. It needs Linux. Bytes include those of sockets. */
   usage() {
-    const { pid } = this.child
-    const field = (file, name) => {
-      const text = readFileSync(`/proc/${pid}/${file}`, 'latin1')
+    const command = this.child.pid
+    // A small node may be a child of its command, whose own memory then counts too.
+    const pid = nodeBelow(command) ?? command
+    const field = (file, name, of = pid) => {
+      const text = readFileSync(`/proc/${of}/${file}`, 'latin1')
       return Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(text)[1])
     }
+    const commandKib = pid === command ? 0 : field('status', 'RssAnon', command)
     return {
       cpuMicros: cpuMicros(pid),
       readBytes: field('io', 'rchar'),
       writtenBytes: field('io', 'wchar'),
-      residentBytes: field('status', 'VmRSS') * 1_024,
-      peakBytes: field('status', 'VmHWM') * 1_024,
+      residentBytes: (field('status', 'VmRSS') + commandKib) * 1_024,
+      peakBytes: (field('status', 'VmHWM') + commandKib) * 1_024,
       openFiles: readdirSync(`/proc/${pid}/fd`).length,
     }
   }

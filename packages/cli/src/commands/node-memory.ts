@@ -1,29 +1,59 @@
-/** Prepares the process of `cassio node` for the memory that the node has. */
-import { collectWhenIdle, keepHeapTight, type Logger } from '@cassiopeia/env'
+/**
+ * Prepares the process of `cassio node` for the memory that the node has.
+ *
+ * glibc raises its threshold for mapping memory whenever a large buffer is freed. It then takes
+ * such buffers from its heap and keeps their memory, for which a small node has no space. Only the
+ * environment at the start of a process can fix the threshold, so a small node starts again.
+ */
+import { readFileSync, statSync } from 'node:fs'
+import { collectWhenIdle, keepHeapTight, type Logger, NodeUsage } from '@cassiopeia/env'
 import type { Node } from '@cassiopeia/server'
 import type { Io } from '../process/io'
+import { splitList } from './node-flags'
 
 type Total = Pick<Node['context']['settings']['memory'], 'totalBytes' | 'source'>
+type Flags = Readonly<Record<string, string | undefined>>
 
 /** With a lower total, there is no space for the garbage that V8 and glibc would keep. */
 const TIGHT_BYTES = 2 ** 30
+/** glibc's own first threshold. */
+export const MMAP_THRESHOLD = Object.freeze({ MALLOC_MMAP_THRESHOLD_: '131072' })
 
-export function tuneMemory(total: Total, environment: Io['environment'], logger: Logger): void {
+export function tuneMemory(total: Total): void {
   collectWhenIdle()
   if (total.totalBytes < TIGHT_BYTES) keepHeapTight()
-  if (process.platform !== 'linux' || !needsMmapThreshold(total, environment)) return
-  logger.warn('with less than 1 GiB, overload with large values can exceed the memory', {
-    advice: 'Give the node 1 GiB, or set MALLOC_MMAP_THRESHOLD_=131072 in its environment.',
-  })
 }
 
-/**
- * Whether the node should have been started with a fixed threshold for glibc's `malloc`. Otherwise
- * glibc raises it, takes large buffers from its heap, and keeps their memory. A running process
- * cannot change that without native code. A share of the machine is no hard limit.
- */
+/** Whether a node with this total needs `MMAP_THRESHOLD`. A share of the machine is no hard limit. */
 export function needsMmapThreshold(total: Total, environment: Io['environment']): boolean {
   if (total.totalBytes >= TIGHT_BYTES || total.source === 'machine') return false
   const { MALLOC_MMAP_THRESHOLD_: threshold, GLIBC_TUNABLES: tunables = '' } = environment
   return !threshold && !tunables.includes('glibc.malloc.mmap_threshold=')
+}
+
+/** Whether this process must start again with `MMAP_THRESHOLD`. Warns if it should, and cannot. */
+export function mustRestart(total: Total, flags: Flags, io: Io, logger: Logger): boolean {
+  if (!needsMmapThreshold(total, io.environment) || !usesGlibc()) return false
+  if (new NodeUsage().memoryLimit().isDedicated && canReadAgain(flags)) return true
+  logger.warn('with less than 1 GiB, overload with large values can exceed the memory', {
+    advice: 'Give the node 1 GiB, or set MALLOC_MMAP_THRESHOLD_=131072 in its environment.',
+  })
+  return false
+}
+
+/** Whether another process finds the same files: pipes are used up, and descriptors are closed. */
+export function canReadAgain(flags: Flags): boolean {
+  const { config, secretFile, secretFileAlso = '' } = flags
+  const read = [config ?? [], secretFile ?? [], splitList(secretFileAlso)].flat()
+  const isDescriptor = (text: unknown) => /(^|,)\/(dev|proc\/self)\/fd\//.test(String(text))
+  const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile()
+  return !Object.values(flags).some(isDescriptor) && read.every(isFile)
+}
+
+function usesGlibc(): boolean {
+  try {
+    return /\/libc(\.so\.6|-2\.)/.test(readFileSync('/proc/self/maps', 'latin1'))
+  } catch {
+    return false
+  }
 }

@@ -1,17 +1,24 @@
 import { type Stats, statSync } from 'node:fs'
 import { type LogFields, type Logger, nodePortsWithHttp } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
-import { NODE_OPTION_TABLE, type Node, type NodeOptions, startNode } from '@cassiopeia/server'
+import {
+  NODE_OPTION_TABLE,
+  type Node,
+  type NodeOptions,
+  parseNodeOptions,
+  startNode,
+} from '@cassiopeia/server'
 import { readVersion } from '../installation'
 import { isStay, type NodeMessage } from '../local-cluster/node-messages'
 import { renderError, toCassioError } from '../output/error'
 import { ExitCode } from '../process/exit-codes'
 import { type Io, say } from '../process/io'
+import { restartNode } from '../process/restart'
 import { onStopSignal } from '../process/signals'
 import { addSettingsFile } from '../settings/read-settings'
 import { nodeFlags, parseNodeFlags } from './node-flags'
 import { type LogFlags, type NodeLog, openNodeLog } from './node-log'
-import { tuneMemory } from './node-memory'
+import { MMAP_THRESHOLD, mustRestart, tuneMemory } from './node-memory'
 import { readNodeSecrets } from './secret'
 import { startExitCode } from './start-exit-code'
 
@@ -62,6 +69,11 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     if (error.code === 'CASSIO_REFUSED') removal.leave(error)
     else die('the node cannot go on')(error)
   })
+  const { memory } = parseNodeOptions(options)
+  if (mustRestart(memory, flags, io, logger)) {
+    logger.info('starting again, with the setting of glibc for little memory', MMAP_THRESHOLD)
+    return restartNode(MMAP_THRESHOLD, stopping)
+  }
   warnOfWriters(options.dataDirectory, logger)
   let node: Node | undefined
   process.on('SIGHUP', () => void node?.reloadTls())
@@ -73,7 +85,7 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     node = await start(options, logger, stopping, removal)
     if (node === undefined) return ExitCode.ok
     void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
-    if (isFirst) tuneMemory(node.context.settings.memory, io.environment, logger)
+    if (isFirst) tuneMemory(memory)
     // Rejected if the node is closed before the cluster has formed.
     node.formed.then(
       ({ clusterId, epoch }) => void announce(io, log, { type: 'formed', clusterId, epoch }),

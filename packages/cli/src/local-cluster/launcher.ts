@@ -1,5 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
+import { NodeUsage } from '@cassiopeia/env'
 import { CassioError, type NodeCause } from '@cassiopeia/protocol'
+import { MMAP_THRESHOLD, needsMmapThreshold } from '../commands/node-memory'
 import { renderLogLine } from '../output/log-line'
 import { plainStyle } from '../output/style'
 import { formatDuration } from '../output/units'
@@ -53,6 +55,12 @@ export async function launch(
     // The nodes divide the machine's memory, unless the user says how many there are.
     const environment = nodeEnvironment(options.environment)
     environment.CASSIO_NODES_ON_MACHINE ||= String(plan.ports.length)
+    // Nodes in a small container would otherwise start again for this, each as a second process.
+    const { bytes, source } = new NodeUsage().memoryLimit()
+    const totalBytes = bytes / Number(environment.CASSIO_NODES_ON_MACHINE)
+    if (needsMmapThreshold({ totalBytes, source }, environment)) {
+      Object.assign(environment, MMAP_THRESHOLD)
+    }
     for (const port of ports) {
       const args = nodeArguments(plan, port)
       processes.push(await NodeProcess.start(plan.directory, port, args, environment))
