@@ -10,11 +10,6 @@ const SECRET = 'a secret that is long enough for a cluster'
 /** One client's share of the small budgets, or the memory for unread answers, and some slack. */
 const SHARE_MIB_MAX = 32 + 12
 const TURN_MS_MAX = 1_000
-/**
- * Requests that arrive together are parsed and begun in one turn. The largest bursts here take up
- * to half of this on a slow machine.
- */
-const BURST_MS_MAX = 2_000
 
 let node: MeasuredNode
 let meter: () => Promise<Cost>
@@ -52,7 +47,7 @@ describe('budgets: without a login:', () => {
     async (scheme) => {
       const caller = await Http2Caller.dial(node, { isReading: false, scheme })
       await Promise.all(times(500, () => caller.ask('GET /')))
-      await expectCost(20, BURST_MS_MAX)
+      await expectCost(20)
       expect(await (await Http2Caller.dial(node)).ask('GET /')).toBe(200)
     },
   )
@@ -208,7 +203,7 @@ describe('budgets: with a login:', () => {
       return caller.call('sql-changes', { ...terms, feed: `${i}`, answered: 1 })
     })
     const first = await Promise.race([...waiting, once(caller.socket, 'close')])
-    await expectCost(SHARE_MIB_MAX, BURST_MS_MAX)
+    await expectCost(SHARE_MIB_MAX)
     expect(first).toContain('send fewer large calls')
   })
 })

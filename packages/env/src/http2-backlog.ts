@@ -28,7 +28,7 @@ export class Http2Backlog {
     private readonly block: (isBlocked: boolean) => void,
   ) {}
 
-  /** Counts a body until its stream closes. Call it when the stream already has its reader. */
+  /** Counts a body until its stream closes. The stream must be paused or have its reader. */
   add(body: Readable): void {
     this.bodies.set(body, 0)
     body.on('data', () => {

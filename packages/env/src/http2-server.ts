@@ -4,6 +4,7 @@ import { Http2Backlog, type SpareMemory } from './http2-backlog'
 import { Http2StreamConnection } from './http2-stream'
 import type { Connection } from './network'
 import type { Timers } from './timers'
+import { TurnQuota } from './turn-quota'
 
 export interface Http2ServerOptions {
   /** The limit of HTTP/1.1, which answers with 431. Far longer headers reset their stream. */
@@ -29,6 +30,8 @@ export interface Http2Link {
 const SESSION_MEGABYTES_MAX = 128
 /** How much of a body a client may send in a round trip. TCP's own window is usually smaller. */
 const WINDOW_BYTES = 8 * 1024 * 1024
+/** One chunk may hold a thousand requests, and each takes up to a millisecond to begin. */
+const STARTS_PER_TURN = 64
 /** See `SpareMemory`. */
 const SPARE_BYTES = 32 * 1024 * 1024
 
@@ -41,12 +44,14 @@ const SPARE_BYTES = 32 * 1024 * 1024
  */
 export class Http2Server {
   private readonly server: NodeServer
+  private readonly starts: TurnQuota
   private readonly spare: SpareMemory = { leftBytes: SPARE_BYTES }
 
   constructor(
     { headerBytesMax, streamsMax }: Http2ServerOptions,
     private readonly timers: Timers,
   ) {
+    this.starts = new TurnQuota(timers, STARTS_PER_TURN, 2 * streamsMax)
     // Loaded here, since few processes ever speak HTTP/2.
     const { createServer } = require('node:http2') as typeof import('node:http2')
     this.server = createServer({
@@ -70,15 +75,22 @@ export class Http2Server {
     session!.setLocalWindowSize(2 * WINDOW_BYTES)
     const backlog = new Http2Backlog(this.spare, (isBlocked) => bytes.block(isBlocked))
     session!.on('stream', (stream, headers) => {
+      // 'close' follows each error.
+      stream.on('error', () => {})
       // Node.js reports a stream a tick after it has begun, and it may have been reset since.
-      if (stream.destroyed) {
-        stream.on('error', () => {})
-        return
-      }
-      const request = new Http2StreamConnection(stream, headers, connection, this.timers)
-      accept(request)
-      request.start()
-      if (!stream.endAfterHeaders && !stream.destroyed) backlog.add(stream)
+      if (stream.destroyed) return
+      // After a reset without an error, Node.js would wait until the request has been read.
+      stream.on('aborted', () => stream.destroy())
+      stream.pause()
+      if (!stream.endAfterHeaders) backlog.add(stream)
+      const cancel = this.starts.add(() => {
+        if (stream.destroyed) return
+        const request = new Http2StreamConnection(stream, headers, connection, this.timers)
+        stream.resume()
+        accept(request)
+        request.start()
+      })
+      if (cancel !== undefined) stream.once('close', cancel)
     })
     return {
       receive: (chunk) => {

@@ -58,16 +58,12 @@ export class Http2StreamConnection implements Connection {
     const { stream, headers } = this
     const handlers = this.handlers!
     const isChunked = !stream.endAfterHeaders && headers['content-length'] === undefined
-    // 'close' follows each error.
-    stream.on('error', () => {})
     stream.on('close', () => {
       this.linger?.cancel()
       this.unsent = []
       this.bufferedBytes = 0
       handlers.onClose()
     })
-    // After a reset without an error, Node.js would wait until the request has been read.
-    stream.on('aborted', () => stream.destroy())
     handlers.onData(requestHead(headers, isChunked))
     stream.on('data', (part: Buffer) => {
       if (part.length === 0 || this.isEnding) return

@@ -1,10 +1,11 @@
 import type { SimulatedCluster } from '../../src'
 import { OutputBudget } from '../../src/base/transport/output-budget'
+import { ClientSession } from '../../src/protocols/native/client-session'
 import { PARALLEL_KEYS_MAX } from '../../src/protocols/redis/key-batch'
 import { Scanner } from '../../src/replication/coordinator/scanner'
 import { PAGE_BYTES_MAX } from '../../src/replication/replica/page-reader'
 import { KeyService } from '../../src/services/keys/key-service'
-import { withCluster } from '../node/support'
+import { connectClient, withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
 import { expectAnswers, RespClient } from './redis/resp-client'
 
@@ -70,5 +71,16 @@ test('turns: many lists by HTTP arrive together: they wait in turn, without memo
     }
     expect(calls()).toEqual({ total: wires.length, perTurn: 1 })
     expect(leasedMax).toBeLessThan((wires.length / 2) * PAGE_BYTES_MAX)
+  })
+})
+
+test('turns: large calls arrive together: they are decoded in different turns', async () => {
+  await withCluster(OPTIONS, async (cluster) => {
+    const client = await connectClient(cluster)
+    const calls = countCalls(cluster, ClientSession.prototype, 'takeFor')
+    const value = Buffer.alloc(20_000)
+    const writes = KEYS.slice(0, 8).map((key) => client.set(key, value, { ifAbsent: true }))
+    await cluster.run(Promise.all(writes))
+    expect(calls()).toEqual({ total: 8, perTurn: 1 })
   })
 })

@@ -11,6 +11,7 @@ import { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
 import type { NodeTls } from './node-tls'
 import { OutputBudget } from './output-budget'
+import { TimeSlices } from './time-slices'
 
 /** The ports that the transport needs, and the objects that all links of a node share. */
 export interface TransportPorts {
@@ -24,6 +25,8 @@ export interface TransportPorts {
   readonly tuning?: Ports['tuning']
   readonly flusher: Flusher
   readonly outputBudget: OutputBudget
+  /** For decoding the large calls of clients. */
+  readonly callSlices: TimeSlices
   /** Undefined if the node has no TLS. */
   readonly tls?: NodeTls | undefined
   /** Undefined if the node exports no traces. */
@@ -48,6 +51,7 @@ export function transportPorts(
     tuning,
     flusher: new Flusher(timers, { tuning }),
     outputBudget: new OutputBudget(answerBytesMax, timers),
+    callSlices: new TimeSlices(timers, time, { tuning }),
     tls,
     tracing,
   }

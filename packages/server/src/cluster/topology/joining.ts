@@ -70,6 +70,7 @@ export class Joining implements PeerLinkOwner {
       repeatedLines: this.lines,
       flusher: new Flusher(timers),
       outputBudget: new OutputBudget(settings.answerBytesMax, timers),
+      callSlices: new TimeSlices(timers, time),
       tls,
     }
     const hello = () => ({ protocol: PROTOCOL_VERSION, role: 'client' }) as const

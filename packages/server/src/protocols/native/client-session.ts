@@ -80,6 +80,8 @@ const REQUEST_MS_MAX = 600_000
 const CALLS_MAX = 256
 /** The parameters of a call up to this size are not counted: `CALLS_MAX` bounds them. */
 const SMALL_CALL_BYTES = 256
+/** A larger call may take milliseconds to decode, so a burst of them is spread over turns. */
+const SLOW_CALL_BYTES = 16 * 1024
 /** A call is copied out of a frame that is larger than this. */
 const KEPT_FRAME_BYTES_MAX = 16 * 1024
 /**
@@ -538,6 +540,13 @@ export class ClientSession implements LinkOwner, Requester {
     const { link } = this
     let takenBytes = 0
     try {
+      if (body.length > SLOW_CALL_BYTES) {
+        const slices = this.node.transport.callSlices
+        const job = slices.newJob()
+        if (slices.mustWait(job)) await slices.wait(job)
+        // The login of a closed connection is not kept current.
+        if (link.closed) throw new CassioError('CASSIO_CLOSED', 'the connection has closed')
+      }
       const { method, params, epoch } = decodeCall(body)
       link.traces?.onCall(id, method, params)
       // A page's size is unknown until it is read.
