@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import { type MirrorState, NEVER, type Removal } from './ports'
 
 export type MirrorChange =
@@ -36,7 +37,7 @@ export class ChangeReader {
   private present: string[] | undefined
   private isReady = false
   private beganMs = NEVER
-  private readonly changed = new Map<string, Changed>()
+  private readonly changed = new KeyMap<Changed>()
   /** The iterator over `changed`. It is reused, as a new one would scan all deleted slots. */
   private next: Iterator<[string, Changed]> | undefined
   private onWake: (() => void) | undefined

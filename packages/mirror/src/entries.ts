@@ -1,5 +1,12 @@
 import { MinHeap } from '@cassiopeia/env'
-import { CELL_STAMP_AT, cellExpiryMs, cellKey, STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  cellExpiryMs,
+  cellKey,
+  KeyMap,
+  STAMP_BYTES,
+  stampMs,
+} from '@cassiopeia/protocol'
 import { type MirrorSink, NEVER, nameOfKey, type Removal, type SourceEvent } from './ports'
 
 /** A mirror's record of a key that has a value. */
@@ -55,8 +62,8 @@ export function stampOf(cell: Buffer): string {
  * clock: this host's wall clock may be wrong by hours. Pure.
  */
 export class Entries {
-  readonly present = new Map<string, Entry>()
-  readonly gone = new Map<string, RemovedKey>()
+  readonly present = new KeyMap<Entry>()
+  readonly gone = new KeyMap<RemovedKey>()
   /** The nodes' time minus the monotonic clock. Nothing expires until it is known. */
   offsetMs: number | undefined
   private presentBytes = 0
@@ -153,7 +160,7 @@ export class Entries {
       )
       expiries.clear()
       // A key that has returned to an earlier expiry is there twice.
-      for (const expiry of new Map(current.map((each) => [each.name, each])).values()) {
+      for (const expiry of new KeyMap(current.map((each) => [each.name, each])).values()) {
         expiries.push(expiry)
       }
     }

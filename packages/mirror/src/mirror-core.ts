@@ -6,6 +6,7 @@ import {
   formatStamp,
   invariant,
   isTombstone,
+  KeyMap,
   stampMs,
   unpackCells,
 } from '@cassiopeia/protocol'
@@ -64,7 +65,7 @@ const READS_COMPARED_MAX = 1_000
 export class MirrorCore {
   readonly entries: Entries
   private state: MirrorState = { isComplete: false, currentMs: NEVER }
-  private readonly reads = new Map<string, PendingRead>()
+  private readonly reads = new KeyMap<PendingRead>()
   /** The mirror is current up to this time, except for `reads`. */
   private basisMs = NEVER
   private watchedMs = NEVER

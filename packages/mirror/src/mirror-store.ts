@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import { ChangeReader } from './change-reader'
 import { type MirrorSink, type MirrorState, NEVER, type Removal } from './ports'
 
@@ -7,7 +8,7 @@ export class MirrorStore implements MirrorSink {
    * The cells by the names of their keys. They are strings with one character for each byte: a
    * small Buffer takes 100 bytes more, and keeps its whole pool alive.
    */
-  readonly cells = new Map<string, string>()
+  readonly cells = new KeyMap<string>()
   state: MirrorState = { isComplete: false, currentMs: NEVER }
   /** Grows with each change. */
   version = 0

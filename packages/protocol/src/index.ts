@@ -445,6 +445,7 @@ export {
   type WireError,
 } from './common/errors'
 export { invariant, onBrokenInvariant } from './common/invariant'
+export { HASHED_LENGTH_MAX, KeyMap, KeySet } from './common/key-map'
 export { mix32 } from './common/mix32'
 export { nearest } from './common/nearest'
 export {

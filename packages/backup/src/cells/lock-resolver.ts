@@ -8,6 +8,7 @@ import {
   cellSize,
   cellValue,
   isTombstone,
+  KeyMap,
   makeSerialCell,
   ownerAfter,
   STAMP_BYTES,
@@ -104,7 +105,7 @@ function decodeOutcome(bytes: Buffer): Outcome {
   const { transaction, writes } = loadDecoders().transactionRecord({ value: { bytes } })
   return {
     transaction,
-    writes: new Map(writes.map(({ key, value }) => [key.toString('latin1'), value])),
+    writes: new KeyMap(writes.map(({ key, value }) => [key.toString('latin1'), value])),
   }
 }
 

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import type { RetryPolicy } from '@cassiopeia/env'
+import { KeyMap } from '@cassiopeia/protocol'
 
 /**
  * Concurrent calls. More calls make larger frames, but also more work for the garbage collectors on
@@ -21,7 +22,7 @@ interface Call {
  */
 export class InFlightCalls {
   /** Calls by key, the oldest first. */
-  private readonly calls = new Map<string, Call>()
+  private readonly calls = new KeyMap<Call>()
   private bytes = 0
   private lastNumber = 0
   private onChange: (() => void) | undefined

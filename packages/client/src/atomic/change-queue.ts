@@ -2,6 +2,7 @@ import { type Clock, type Timers, within } from '@cassiopeia/env'
 import {
   CassioError,
   type GivenValue,
+  KeyMap,
   type SerialAnswer,
   type SerialParams,
 } from '@cassiopeia/protocol'
@@ -305,7 +306,7 @@ function noteConflict(change: PendingChange): void {
  */
 export class ChangeQueues {
   /** By the key's bytes as latin1. */
-  private readonly queues = new Map<string, ChangeQueue>()
+  private readonly queues = new KeyMap<ChangeQueue>()
   /** How many changes have not been answered yet. */
   private size = 0
   private readonly aborts = new AbortListeners<PendingChange>((change) => change.abort())

@@ -1,4 +1,4 @@
-import { CassioError, LEASE_KEYS_MAX } from '@cassiopeia/protocol'
+import { CassioError, KeyMap, LEASE_KEYS_MAX } from '@cassiopeia/protocol'
 import type { LeaseWrite } from './lease-writes'
 
 /** The latest write of one key. */
@@ -22,7 +22,7 @@ const REMEMBERED_MAX = 2 * LEASE_KEYS_MAX
  * key that the program has deleted during an outage is not written again.
  */
 export class LeaseMemory {
-  private readonly latest = new Map<string, RememberedWrite>()
+  private readonly latest = new KeyMap<RememberedWrite>()
 
   /** @throws CassioError CASSIO_OVERLOADED, and then remembers none of the writes. */
   add(writes: readonly LeaseWrite[], madeUnder: bigint | undefined): RememberedWrite[] {

@@ -1,6 +1,8 @@
 import {
   CassioError,
   type GivenValue,
+  KeyMap,
+  KeySet,
   LEASE_CALL_MS_MAX,
   LEASE_WRITES_MAX,
   type LeaseWriteAnswer,
@@ -53,7 +55,7 @@ const REFUSED_AS_A_WHOLE: ReadonlySet<string> = new Set([...REFUSED_FOR_ONE, 'CA
 export class LeaseWrites {
   private readonly queue: Queued[] = []
   /** Keys that the lease still lists although it has deleted them, oldest first. */
-  private readonly deletedAtMs = new Map<string, number>()
+  private readonly deletedAtMs = new KeyMap<number>()
   private sequence = 0
   /** A call that forgets keys has failed. It may still arrive, so a later one must outdate it. */
   private isForgetPending = false
@@ -86,7 +88,7 @@ export class LeaseWrites {
   }
 
   private takeBatch(): Queued[] {
-    const names = new Set<string>()
+    const names = new KeySet()
     let bytes = 0
     const first = this.queue[0]!.group
     for (const { name, key, value, group } of this.queue) {

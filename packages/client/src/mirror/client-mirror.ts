@@ -7,7 +7,7 @@ import {
   type MirrorChange,
   nameOfKey,
 } from '@cassiopeia/mirror'
-import { CassioError, keyNotation } from '@cassiopeia/protocol'
+import { CassioError, KeyMap, keyNotation } from '@cassiopeia/protocol'
 import type { Caller } from '../dispatch/caller'
 import { notify } from '../events'
 import { abortedError } from '../failures'
@@ -63,7 +63,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   private readonly hasTextKeys: boolean
   private readonly isStored: boolean
   /** The entries that were asked for, so that a value is decoded once. */
-  private readonly decoded = new Map<string, ScanEntry<T, K>>()
+  private readonly decoded = new KeyMap<ScanEntry<T, K>>()
   /** The beginning of each key's name that callers do not see. */
   private hidden = ''
 

@@ -4,6 +4,7 @@ import {
   decodeValue,
   type GivenValue,
   isKeyspaceKey,
+  KeyMap,
   type StampText,
 } from '@cassiopeia/protocol'
 import { checkNames, expiresAtOf, OptionNames, ttlOf } from '../call-options'
@@ -75,7 +76,7 @@ interface Entry extends DraftedKey {
 /** Records what one run of a transaction reads and changes. */
 class Draft implements Transaction {
   /** Reads in flight are promises, so that each key is read only once. */
-  private readonly entries = new Map<string, Entry | Promise<Entry>>()
+  private readonly entries = new KeyMap<Entry | Promise<Entry>>()
 
   constructor(private readonly find: FindKey) {}
 
@@ -118,7 +119,7 @@ class Draft implements Transaction {
   async keys(): Promise<DraftedKeys> {
     const names = [...this.entries.keys()]
     const entries = await Promise.all(this.entries.values())
-    return new Map(names.map((name, i) => [name, entries[i]!]))
+    return new KeyMap(names.map((name, i) => [name, entries[i]!]))
   }
 
   private change(key: Buffer, next: GivenValue | null, value: unknown): void {
@@ -183,5 +184,5 @@ export async function runOnce<Result>(
 
 function withoutChanges(keys: DraftedKeys): DraftedKeys {
   const read = [...keys].filter(([, { found }]) => found !== undefined)
-  return new Map(read.map(([name, each]) => [name, { ...each, next: undefined }]))
+  return new KeyMap(read.map(([name, each]) => [name, { ...each, next: undefined }]))
 }

@@ -1,4 +1,4 @@
-import { invariant, type TransactionParams } from '@cassiopeia/protocol'
+import { invariant, KeyMap, type TransactionParams } from '@cassiopeia/protocol'
 import type { DraftedKey, DraftedKeys, FoundKey } from './draft'
 
 /** A node accepts at most this many keys in one transaction. */
@@ -18,7 +18,7 @@ export const GROUP_BYTES_MAX = 512 * 1024
  * place at that moment, in this order.
  */
 export class GroupDraft {
-  private readonly keys = new Map<string, DraftedKey>()
+  private readonly keys = new KeyMap<DraftedKey>()
   private bytes = 0
   /** Whether no other transaction may follow. */
   isClosed = false

@@ -1,4 +1,4 @@
-import { invariant } from '@cassiopeia/protocol'
+import { invariant, KeyMap } from '@cassiopeia/protocol'
 
 /** The names of the keys that a transaction used when it last ran. */
 export interface KeyUse {
@@ -142,8 +142,8 @@ function canJoin(jobs: readonly Schedulable[], nowMs: number): boolean {
 
 /** Counts how many transactions read or write each key. */
 class KeysInUse {
-  private readonly reads = new Map<string, number>()
-  private readonly writes = new Map<string, number>()
+  private readonly reads = new KeyMap<number>()
+  private readonly writes = new KeyMap<number>()
 
   conflictsWith({ reads, writes }: KeyUse): boolean {
     for (const name of writes) if (this.writes.has(name) || this.reads.has(name)) return true

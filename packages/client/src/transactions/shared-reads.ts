@@ -1,6 +1,6 @@
 import type { ConcurrencyLimit } from '@cassiopeia/env'
 import { type Timers, within } from '@cassiopeia/env'
-import { invariant } from '@cassiopeia/protocol'
+import { invariant, KeyMap } from '@cassiopeia/protocol'
 import type { FoundKey } from './draft'
 
 /**
@@ -24,8 +24,8 @@ const GATHERING_MS_MAX = 10
  */
 export class SharedReads {
   /** Reads that have not been sent yet, by the name of the key. */
-  private readonly unsent = new Map<string, PendingRead>()
-  private readonly sent = new Map<string, Promise<unknown>>()
+  private readonly unsent = new KeyMap<PendingRead>()
+  private readonly sent = new KeyMap<Promise<unknown>>()
 
   constructor(
     private readonly read: ReadKey,

@@ -3,6 +3,7 @@ import {
   CassioError,
   errorToWire,
   invariant,
+  KeyMap,
   type StoredValue,
   type TransactionAnswer,
   type TransactionParams,
@@ -212,7 +213,7 @@ export class TransactionGroups {
 
   private async runGroup({ jobs }: Group<TransactionJob>): Promise<Prepared> {
     const endMs = Math.max(...jobs.map((job) => job.endMs))
-    const bases = new Map<string, Promise<FoundKey>>()
+    const bases = new KeyMap<Promise<FoundKey>>()
     const read = (key: Buffer, name: string): Promise<FoundKey> => {
       this.ports.tracing?.carry(key, jobs)
       const base = bases.get(name) ?? this.reads.find(key, name, endMs)
@@ -312,7 +313,7 @@ export class TransactionGroups {
       if (answer !== undefined) this.countConflict(jobs, params)
       if (answer?.snapshot?.length === params.reads.length) {
         const { snapshot } = answer
-        const values = new Map(
+        const values = new KeyMap(
           params.reads.map(({ key }, i) => [key.toString('latin1'), snapshot[i]!]),
         )
         for (const job of jobs) if (!job.isOver) void this.runOnSnapshot(job, values)

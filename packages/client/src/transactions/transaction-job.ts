@@ -1,5 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, KeySet } from '@cassiopeia/protocol'
 import type { AbortListeners } from '../dispatch/abort-listeners'
 import { abortedError } from '../failures'
 import type { CallTrace } from '../tracing/call-trace'
@@ -96,7 +96,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
 
   /** Records the keys that a run has used, and the time that it took. */
   note({ keys, ownMs }: Run<unknown>): void {
-    const [reads, writes] = [new Set<string>(), new Set<string>()]
+    const [reads, writes] = [new KeySet(), new KeySet()]
     for (const [name, { found, next }] of keys) {
       if (found !== undefined) reads.add(name)
       if (next !== undefined) writes.add(name)

@@ -8,6 +8,7 @@ import {
   cellSize,
   formatStamp,
   isTombstone,
+  KeyMap,
   parseWatchConsistency,
   type StampText,
   stampText,
@@ -142,7 +143,7 @@ export class Watch<T = unknown, K = string>
   private readonly encoding: 'utf8' | 'buffer'
   private readonly isStored: boolean
   private readonly aborter = new AbortController()
-  private readonly seen = new Map<string, StampText>()
+  private readonly seen = new KeyMap<StampText>()
   private events: ReceivedWatchEvent<T, K>[] = []
   private cursor: string | undefined
   /** The time up to which all changes are known: with the unread events, and without them. */

@@ -1,7 +1,7 @@
 import { FenceWriter, InFlightCalls, keyId, retried, StagedWrite } from '@cassiopeia/backup'
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import { abbreviate, CassioError, isTransient } from '@cassiopeia/protocol'
+import { abbreviate, CassioError, isTransient, KeyMap } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest, TransferWrite } from '../common/client'
 import { invalid } from '../common/errors'
 import { KeySet } from '../common/key-set'
@@ -186,7 +186,7 @@ class ImportRun {
   private latestOf(records: readonly TransferRecord[]): Map<string, TransferRecord> {
     const { prefix } = this.options
     const valid = records.filter((record) => !this.isExpired(record))
-    return new Map(valid.map((record) => [keyId(prefixed(record.key, prefix)), record]))
+    return new KeyMap(valid.map((record) => [keyId(prefixed(record.key, prefix)), record]))
   }
 
   private isExpired({ expiresAtMs }: TransferRecord): boolean {

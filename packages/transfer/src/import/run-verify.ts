@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import { isTransient } from '@cassiopeia/protocol'
+import { isTransient, KeyMap } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
 import { invalid } from '../common/errors'
 import { KeySet } from '../common/key-set'
@@ -100,10 +100,11 @@ class VerifyRun {
     for await (const records of batches) {
       if (this.number === 0 && !this.options.hasUniqueKeys()) {
         this.seen ??= new KeySet()
-        this.held ??= new Map()
+        this.held ??= new KeyMap()
       }
       const keyOf = (record: TransferRecord) => prefixed(record.key, this.options.prefix)
-      const latest = this.held && new Map(records.map((record) => [keyId(keyOf(record)), record]))
+      const latest =
+        this.held && new KeyMap(records.map((record) => [keyId(keyOf(record)), record]))
       for (const record of records) {
         if (signal.aborted) return
         if (record.page !== undefined && !this.addPage(record)) continue

@@ -1,3 +1,5 @@
+import { KeyMap } from '@cassiopeia/protocol'
+
 /** Keys that are processed concurrently. */
 const RUNNING_MAX = 1_024
 /** Listing more keys pauses while this many wait. Changed keys are always accepted. */
@@ -35,10 +37,10 @@ interface Barrier {
  * afterwards, so its last state wins.
  */
 export class KeyQueue {
-  private waiting = new Map<string, Job>()
+  private waiting = new KeyMap<Job>()
   /** The same iterator is used throughout, as a new one would have to skip all removed entries. */
   private queue: Iterator<[string, Job]> = this.waiting.entries()
-  private readonly running = new Map<string, Job>()
+  private readonly running = new KeyMap<Job>()
   /** The number of unfinished jobs by epoch. Each call of `done` begins a new epoch. */
   private readonly open = new Map<number, number>()
   private epoch = 0
@@ -103,7 +105,7 @@ export class KeyQueue {
 
   private enqueue(id: string, job: Job): void {
     if (this.waiting.size === 0) {
-      this.waiting = new Map()
+      this.waiting = new KeyMap()
       this.queue = this.waiting.entries()
     }
     this.waiting.set(id, job)

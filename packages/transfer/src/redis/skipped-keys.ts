@@ -1,3 +1,5 @@
+import { KeySet } from '@cassiopeia/protocol'
+
 /** Why a key of a Redis was not copied. */
 export type Reason =
   | { readonly what: 'type'; readonly type: string }
@@ -33,7 +35,7 @@ export class SkippedKeys {
     const name = reason.what === 'type' ? `type ${reason.type}` : reason.what
     let group = this.groups.get(name)
     if (group === undefined) {
-      group = { reason, keys: new Set(), uncounted: 0 }
+      group = { reason, keys: new KeySet(), uncounted: 0 }
       this.groups.set(name, group)
     }
     if (group.keys.size < KEYS_MAX) group.keys.add(id)

@@ -1,7 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readEntry } from '@cassiopeia/backup'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import { isTransient, VALUE_BYTES_DEFAULT, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
+import {
+  isTransient,
+  KeyMap,
+  VALUE_BYTES_DEFAULT,
+  ValueKind,
+  valueBytesMax,
+} from '@cassiopeia/protocol'
 import type { CopyTarget, TransferRequest } from '../common/client'
 import { KeySet } from '../common/key-set'
 import type { Progress } from '../common/progress'
@@ -41,7 +47,7 @@ export class RedisVerify {
   compared = 0
   readonly left = new SkippedKeys()
   /** By key, as named in Redis. */
-  readonly differences = new Map<string, RedisDifference>()
+  readonly differences = new KeyMap<RedisDifference>()
   private bytes = 0
   private readonly source: RedisSource
   private readonly retryPolicy: RetryPolicy

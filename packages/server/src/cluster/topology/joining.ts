@@ -21,6 +21,7 @@ import type { NodeTls } from '../../base/transport/node-tls'
 import { OutputBudget } from '../../base/transport/output-budget'
 import { PeerCalls } from '../../base/transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
+import { TimeSlices } from '../../base/transport/time-slices'
 import { CHANGING_FORMAT } from './map-format'
 
 const CALL_TIMEOUT_MS = 15_000

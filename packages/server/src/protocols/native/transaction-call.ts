@@ -3,6 +3,7 @@ import {
   checkSizes,
   HEADER_KIND,
   isDeletedRow,
+  KeySet,
   type StoredValue,
   type TransactionAnswer,
   type TransactionParams,
@@ -91,7 +92,7 @@ function parseParams(params: unknown): TransactionParams {
       (write) => Buffer.isBuffer(write?.key) && (write.value === null || isValue(write.value)),
     )
   if (!isValid) throw new CassioError('CASSIO_INVALID', 'the transaction is malformed')
-  const keys = new Set([...reads, ...writes].map(({ key }) => key.toString('latin1')))
+  const keys = new KeySet([...reads, ...writes].map(({ key }) => key.toString('latin1')))
   if (keys.size <= KEYS_MAX) {
     return { reads, writes, wantsSnapshot: wantsSnapshot === true && writes.length === 0 }
   }

@@ -13,7 +13,7 @@
  * because a slow client would never succeed.
  */
 import type { Timer, Timers } from '@cassiopeia/env'
-import { invariant, NO_STAMP } from '@cassiopeia/protocol'
+import { invariant, KeyMap, NO_STAMP } from '@cassiopeia/protocol'
 import { versionIn } from '../../services/keys/key-operation'
 
 export const BLANK_VERSION = versionIn({ value: undefined, changed: NO_STAMP })
@@ -65,7 +65,7 @@ export interface BlankKeyParts {
 
 export class BlankKeys {
   /** When the last read began that found each key blank, by the key's bytes as a latin1 string. */
-  private readonly readMs = new Map<string, number>()
+  private readonly readMs = new KeyMap<number>()
   private readonly gapMsMax: number
   private timer: Timer
   private isClosed = false

@@ -1,5 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
-import { invariant } from '@cassiopeia/protocol'
+import { invariant, KeyMap } from '@cassiopeia/protocol'
 
 /**
  * Wakes blocked commands, such as BLPOP, when one of their keys changes through this node. To find
@@ -9,7 +9,7 @@ export class KeyWaiters {
   /** How many clients have a blocked command, including those that are reading again. */
   clients = 0
   /** By key: the commands in the order in which they began, which is the order of waking. */
-  private readonly byKey = new Map<string, Set<KeyWaiter>>()
+  private readonly byKey = new KeyMap<Set<KeyWaiter>>()
 
   constructor(private readonly timers: Timers) {}
 

@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { BlankKeys } from './blank-keys'
@@ -8,7 +9,7 @@ const KEY_BYTES = 192
 /** The keys that a connection watches until its next EXEC. */
 export class WatchedKeys {
   /** The version that each key had at WATCH, by the key's bytes as a latin1 string. */
-  readonly versions = new Map<string, string>()
+  readonly versions = new KeyMap<string>()
   /** The keyspaces of the keys, by their ids. */
   readonly keyspaces = new Map<number, ClientKeyspace>()
   /**

@@ -10,6 +10,7 @@ import {
   isSerial,
   isTombstone,
   isTransactionRecord,
+  KeyMap,
   type PackedPage,
   packedSize,
   precedenceOf,
@@ -126,7 +127,7 @@ export function findProposals(
  * @returns the newest such write of each key, by the key's name.
  */
 export function findHiddenWrites(shown: readonly PackedPage[]): Map<string, Buffer> {
-  const found = new Map<string, Buffer>()
+  const found = new KeyMap<Buffer>()
   if (!shown.some(hasSerialCell)) return found
   const cursors = shown.map((each) => new PageCursor(each))
   const merged = new SkippingMerge(cursors)

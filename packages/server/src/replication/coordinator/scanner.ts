@@ -10,6 +10,7 @@ import {
   type ErrorCode,
   invariant,
   isHiddenCell,
+  KeyMap,
   type PackedPage,
   type PackedScanPage,
   type PageParams,
@@ -311,7 +312,7 @@ export class Scanner {
       // If one of these replicas is outside the home, the cell is decided anyway.
       return isFinal && replicas >= quorum(factor)
     })
-    const decided = view.hasDatacenters ? findHiddenWrites(pages) : new Map<string, Buffer>()
+    const decided = view.hasDatacenters ? findHiddenWrites(pages) : new KeyMap<Buffer>()
     for (const name of decided.keys()) {
       if (!mayHideWrite(view, scan, Buffer.from(name, 'latin1'))) decided.delete(name)
     }

@@ -1,4 +1,4 @@
-import { type StampText, sha256Hex } from '@cassiopeia/protocol'
+import { KeyMap, type StampText, sha256Hex } from '@cassiopeia/protocol'
 import { type NameRange, SortedNames } from './sorted-names'
 
 /** A change of one element. */
@@ -35,7 +35,7 @@ export class ChangeList {
   readonly log: Change[] = []
   /** The sum of `changeBytes`. */
   bytes = 0
-  private readonly last = new Map<string, Change>()
+  private readonly last = new KeyMap<Change>()
   /** Built when a range is first read. */
   private sorted: SortedNames | undefined
   private digest: { readonly from: number; readonly text: string } | undefined

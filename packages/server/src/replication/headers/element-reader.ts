@@ -1,4 +1,4 @@
-import { type ConsistencyCode, invariant } from '@cassiopeia/protocol'
+import { type ConsistencyCode, invariant, KeyMap } from '@cassiopeia/protocol'
 import type { PartitionAccess, SliceAnswer, SliceRange } from '../replica/slice'
 import type { Element } from './collection'
 import type { Generation } from './generation'
@@ -44,7 +44,7 @@ const READ_AHEAD_CELLS = 32
 export class ElementReader {
   /** Its user fills it. It may have guesses, so it is forgotten with them. */
   readonly kept = new KeptReads()
-  private readonly guessed = new Map<string, Buffer | undefined>()
+  private readonly guessed = new KeyMap<Buffer | undefined>()
   private guessedRanges: RangeGuess[] = []
   private readonly isShared: boolean
 
@@ -125,7 +125,7 @@ export class ElementReader {
    * pops ask for one element after the other. Each further slice asks for more, to pass tombstones.
    */
   private rangesFor(open: readonly RangeGuess[], slices: number): Map<NameRange, number> {
-    const byEnd = new Map<string, [NameRange, number]>()
+    const byEnd = new KeyMap<[NameRange, number]>()
     for (const { range, limit } of open) {
       const rest = this.known!.unknownPartOf(range)
       if (rest === undefined) continue

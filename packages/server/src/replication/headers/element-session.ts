@@ -3,6 +3,7 @@ import {
   CELL_STAMP_AT,
   type ConsistencyCode,
   ConsistencyLevel,
+  KeyMap,
   momentOf,
   NO_STAMP,
   STAMP_COUNTER_MAX,
@@ -289,7 +290,7 @@ class SessionState {
   /** Maps each header that was opened or made to the one that commands use, and its lineage. */
   readonly derived = new Map<Header, [Header, Lineage]>()
   readonly decoded = new Map<Buffer, Header>()
-  readonly sources = new Map<string, Source>()
+  readonly sources = new KeyMap<Source>()
   readonly readers: ElementReader[] = []
   /** The collections that are read at LOCAL_QUORUM outside their home. */
   readonly outside: [key: Buffer, header: Header][] = []

@@ -1,5 +1,5 @@
 import { sleep, type Timer, type Timers } from '@cassiopeia/env'
-import { type CassioError, ConsistencyLevel, type StampText } from '@cassiopeia/protocol'
+import { type CassioError, ConsistencyLevel, KeyMap, type StampText } from '@cassiopeia/protocol'
 import type { PartitionAccess } from '../replica/slice'
 import type { Change } from './change-list'
 import { cellBytesOf, type Generation } from './generation'
@@ -59,7 +59,7 @@ export class ElementWriter {
   /** The number of keys whose cells are being written, or whose header is being shortened. */
   size = 0
   /** By the key's bytes as latin1. */
-  private readonly backlogs = new Map<string, Backlog>()
+  private readonly backlogs = new KeyMap<Backlog>()
   /** The ids of generations whose last mutation a repair cutoff has refused. */
   private readonly refused = new Set<string>()
   private closed = false

@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import { bytesOf } from './collection'
 import type { StoredPage } from './known-elements'
 import type { NameRange } from './sorted-names'
@@ -32,14 +33,14 @@ export class KeptReads {
     const bytes = bytesOf(elements)
     if (elements.length < PAGE_ELEMENTS_MIN && bytes < PAGE_ELEMENTS_MIN * VALUE_BYTES_MIN) return
     this.bytes += bytes + elements.length * ELEMENT_BYTES
-    this.pages ??= new Map()
+    this.pages ??= new KeyMap()
     this.pages.set(pageName(range, limit), page)
   }
 
   keepValue(name: string, value: Buffer | undefined): void {
     if (value === undefined || value.length < VALUE_BYTES_MIN || this.bytes >= BYTES_MAX) return
     this.bytes += value.length + ELEMENT_BYTES
-    this.values ??= new Map()
+    this.values ??= new KeyMap()
     this.values.set(name, value)
   }
 

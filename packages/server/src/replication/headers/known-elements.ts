@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import type { Change } from './change-list'
 import type { Element } from './collection'
 import { type NameRange, SortedNames } from './sorted-names'
@@ -29,7 +30,7 @@ export class KnownElements {
   /** An estimate of the memory in use. */
   bytes = 0
   /** Null: the element does not exist. Within spans, those have no entry. */
-  private readonly values = new Map<string, string | null>()
+  private readonly values = new KeyMap<string | null>()
   /** The existing elements within spans. */
   private readonly names = new SortedNames()
   /** Sorted; they neither overlap nor touch. */

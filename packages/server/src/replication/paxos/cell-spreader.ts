@@ -4,6 +4,7 @@ import {
   cellKind,
   HEADER_KIND,
   isLocked,
+  KeyMap,
   MALFORMED_COMMAND,
   replicaBits,
   type StampText,
@@ -70,7 +71,7 @@ type Waiting = Pick<SerialAccept, 'partition' | 'cell' | 'parent'>
 /** See the top of this file. */
 export class CellSpreader implements SpreadPeer {
   /** By the key's bytes as latin1. */
-  private readonly waiting = new Map<string, Waiting>()
+  private readonly waiting = new KeyMap<Waiting>()
   private bytes = 0
   private sending = 0
   private timer: Timer | undefined

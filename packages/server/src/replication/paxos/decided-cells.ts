@@ -1,4 +1,11 @@
-import { CELL_STAMP_AT, compareStamps, invariant, isLocked, versionOf } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  compareStamps,
+  invariant,
+  isLocked,
+  KeyMap,
+  versionOf,
+} from '@cassiopeia/protocol'
 
 /** The newest cell of a key that this node has seen decided since the record was opened. */
 export interface DecidedCell {
@@ -17,7 +24,7 @@ export interface DecidedCell {
  */
 export class DecidedCells {
   /** By the key's bytes as latin1. */
-  private readonly open = new Map<string, Set<DecidedCell>>()
+  private readonly open = new KeyMap<Set<DecidedCell>>()
 
   /** Runs `work`, and returns its result with one record for each key. */
   async during<Result>(

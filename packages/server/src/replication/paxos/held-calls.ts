@@ -1,5 +1,5 @@
 import type { Timer, Timers } from '@cassiopeia/env'
-import { invariant } from '@cassiopeia/protocol'
+import { invariant, KeyMap } from '@cassiopeia/protocol'
 import type { CellChange, KnownCells } from './known-cells'
 import type { PaxosTuning } from './paxos-tuning'
 
@@ -27,7 +27,7 @@ export interface HeldCall {
 /** Calls to spare replicas that were not sent yet. One timer sends all of them together. */
 export class HeldCalls {
   private readonly calls = new Set<HeldCall>()
-  private readonly byName = new Map<string, HeldCall>()
+  private readonly byName = new KeyMap<HeldCall>()
   private bytes = 0
   private timer: Timer | undefined
   private closed = false

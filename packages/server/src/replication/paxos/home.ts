@@ -8,6 +8,7 @@ import {
   cellKey,
   errorToWire,
   isHomeIn,
+  KeySet,
   keyspaceNumber,
   precedenceOf,
   type ReplicaQuorum,
@@ -167,7 +168,7 @@ export class Home {
   private readonly farSpares: SpareReplicas
   private readonly farTuning: PaxosTuning & { holdMs: number }
   /** The keys that rule 3 is taking to the home, as latin1. */
-  private readonly rescuing = new Set<string>()
+  private readonly rescuing = new KeySet()
   /** The transactions that wait for an earlier one of their line. */
   queued = 0
   private visits = 0
@@ -379,7 +380,7 @@ export class Home {
       throw new CassioError(error.code, error.message, { causes: error.causes, applied })
     })
     const [result, seen] = await this.decided.during(wantsCells ? keys : [], work)
-    const known = new Set(keys.map((key) => key.toString('latin1')))
+    const known = new KeySet(keys.map((key) => key.toString('latin1')))
     const changed = wantsCells ? [...(changedBy?.(result) ?? [])] : []
     const more = changed.filter((key) => !known.has(key.toString('latin1')))
     const cells = await Promise.all([

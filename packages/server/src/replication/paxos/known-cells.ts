@@ -4,6 +4,7 @@ import {
   cellKey,
   hasGivenStamp,
   invariant,
+  KeyMap,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../replica/promises'
@@ -49,7 +50,7 @@ export class CellChange {
 /** The latest large cell of each key that this node has sent to replicas or received from them. */
 export class KnownCells {
   /** Each entry is found by the key's bytes as latin1. The oldest is first. */
-  private readonly cells = new Map<string, Buffer>()
+  private readonly cells = new KeyMap<Buffer>()
   /** The last result of `replace`, which a round calls once for each replica. */
   private latest: CellChange | undefined
   private bytes = 0

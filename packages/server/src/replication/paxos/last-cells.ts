@@ -1,4 +1,4 @@
-import { CELL_STAMP_AT, invariant } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, invariant, KeyMap } from '@cassiopeia/protocol'
 import { isLater } from '../replica/promises'
 
 /**
@@ -26,7 +26,7 @@ const CELLS_MAX = 8_192
 /** The last cells of keys that this node will write again, up to `bytesMax`. */
 export class LastCells {
   /** The oldest is first. */
-  private readonly cells = new Map<string, LastCell>()
+  private readonly cells = new KeyMap<LastCell>()
   private bytes = 0
 
   constructor(private readonly bytesMax: number) {}

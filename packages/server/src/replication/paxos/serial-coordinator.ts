@@ -4,6 +4,8 @@ import {
   invariant,
   isLocked,
   type KeyLock,
+  KeyMap,
+  KeySet,
   keyHash,
   type Moment,
   momentOf,
@@ -102,9 +104,9 @@ export class SerialCoordinator {
   private readonly lastCells: LastCells
   private readonly histories = new Histories()
   private readonly busy: BusyKeys
-  private readonly queues = new Map<string, KeyQueue>()
+  private readonly queues = new KeyMap<KeyQueue>()
   /** The names of the keys on which a transaction of this node has the turn. */
-  private readonly sharedTurns = new Set<string>()
+  private readonly sharedTurns = new KeySet()
   private closed = false
 
   constructor(private readonly parts: SerialCoordinatorParts) {

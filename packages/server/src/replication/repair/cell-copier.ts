@@ -5,6 +5,7 @@ import {
   expiredTombstone,
   invariant,
   isTombstone,
+  KeyMap,
   reconcile,
   stampMs,
 } from '@cassiopeia/protocol'
@@ -73,7 +74,7 @@ export class CellCopier {
       const answers = await Promise.all(replicas.map((each) => this.fetch(work, each, keys, at)))
       const looked = Math.min(...answers.map((answer) => answer.looked))
       const held = answers.map(
-        ({ cells }) => new Map(cells.map((cell) => [cellKey(cell, 0).toString('latin1'), cell])),
+        ({ cells }) => new KeyMap(cells.map((cell) => [cellKey(cell, 0).toString('latin1'), cell])),
       )
       const lacking = replicas.map((): Buffer[] => [])
       for (const key of keys.slice(at, at + looked)) {

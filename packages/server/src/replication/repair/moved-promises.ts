@@ -1,6 +1,7 @@
 import {
   compareStamps,
   invariant,
+  KeyMap,
   type KeyPromise,
   type RepairPromised,
   type RepairPromises,
@@ -90,7 +91,7 @@ export class MovedPromises {
   private note(promise: KeyPromise): void {
     invariant(!this.isHandingOver, 'all promises are gathered before any is handed over')
     const { partition, key, ballot } = promise
-    const ofPartition = this.found.get(partition) ?? new Map<string, KeyPromise>()
+    const ofPartition = this.found.get(partition) ?? new KeyMap<KeyPromise>()
     this.found.set(partition, ofPartition)
     const name = key.toString('latin1')
     const known = ofPartition.get(name)

@@ -1,5 +1,5 @@
 import { forEachLimited } from '@cassiopeia/env'
-import type { RepairPage } from '@cassiopeia/protocol'
+import { KeyMap, type RepairPage } from '@cassiopeia/protocol'
 import { compareVersions, entryKey } from '@cassiopeia/storage'
 import { CellCopier, CopyFailure } from './cell-copier'
 import { DigestReader, type Listing } from './digest-reader'
@@ -74,7 +74,7 @@ export class PagedComparison implements Comparison {
     const { roster } = this
     const replicas = roster.replicasOf(work)
     const copies: Copy[] = []
-    const open = new Map<string, Copy>()
+    const open = new KeyMap<Copy>()
     const add = (name: string, key: Buffer, route: () => Copy['route']): void => {
       let copy = open.get(name)
       if (copy === undefined || copy.keys.length === COPY_KEYS_MAX) {

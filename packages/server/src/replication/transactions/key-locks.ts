@@ -1,5 +1,11 @@
 import { sleep, type Timers } from '@cassiopeia/env'
-import { invariant, type KeyLock, type StampText, type StoredValue } from '@cassiopeia/protocol'
+import {
+  invariant,
+  type KeyLock,
+  KeyMap,
+  type StampText,
+  type StoredValue,
+} from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
 import { barring, decodeRecord, type KeyWrite, renewalsOf } from './transaction-record'
@@ -42,7 +48,7 @@ interface Noticed {
  * node does not.
  */
 export class KeyLocks {
-  private readonly noticed = new Map<string, Noticed>()
+  private readonly noticed = new KeyMap<Noticed>()
   private closed = false
 
   constructor(private readonly parts: KeyLocksParts) {}

@@ -2,6 +2,7 @@ import {
   CELL_STAMP_AT,
   HEADER_KIND,
   invariant,
+  KeyMap,
   keyHash,
   NEVER,
   STAMP_BYTES,
@@ -25,7 +26,7 @@ interface Found extends OwnCell {
  * is valid for one turn of the event loop: later, the keys may have changed.
  */
 export class SoleCommit {
-  private readonly found = new Map<string, Found>()
+  private readonly found = new KeyMap<Found>()
 
   constructor(private readonly options: SoleNodeParts) {}
 

@@ -1,4 +1,4 @@
-import { invariant } from '@cassiopeia/protocol'
+import { invariant, KeyMap, KeySet } from '@cassiopeia/protocol'
 
 /** The facts about a transaction that are known before it runs. */
 export interface BatchMember {
@@ -28,7 +28,7 @@ export const JOBS_MAX = 64
  */
 export class TransactionBatches<Job extends BatchMember> {
   private waiting: Job[] = []
-  private readonly busy = new Set<BatchName>()
+  private readonly busy = new KeySet<BatchName>()
 
   constructor(private readonly jobsMax: number) {}
 
@@ -44,10 +44,10 @@ export class TransactionBatches<Job extends BatchMember> {
   /** @returns the batches that can begin. */
   next(): readonly Batch<Job>[] {
     const batches = new Set<Batch<Job>>()
-    const byName = new Map<BatchName, Batch<Job>>()
+    const byName = new KeyMap<Batch<Job>, BatchName>()
     const left: Job[] = []
     // Later transactions that need the same keys wait behind this one.
-    const reserved = new Set<BatchName>()
+    const reserved = new KeySet<BatchName>()
     for (const job of this.waiting) {
       if (job.isOver) continue
       const names = namesOf(job)
@@ -68,7 +68,7 @@ export class TransactionBatches<Job extends BatchMember> {
         for (const name of names) reserved.add(name)
         continue
       }
-      const [batch = { jobs: [], names: new Set<BatchName>() }, ...others] = sharing
+      const [batch = { jobs: [], names: new KeySet<BatchName>() }, ...others] = sharing
       batches.add(batch)
       for (const other of others) {
         batches.delete(other)

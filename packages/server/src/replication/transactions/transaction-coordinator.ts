@@ -1,5 +1,5 @@
 import { sleep, tuningOf, within } from '@cassiopeia/env'
-import { CassioError, invariant } from '@cassiopeia/protocol'
+import { CassioError, invariant, KeyMap } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { ElementSession } from '../headers/element-session'
@@ -542,7 +542,7 @@ export class TransactionCoordinator {
 
 /** Passes the spans of traced transactions on to the view's copies of their keys. */
 function carrySpans(tracing: Tracing, jobs: readonly Job[], view: TransactionView): void {
-  const spans = new Map<string, Span>()
+  const spans = new KeyMap<Span>()
   for (const { keys } of jobs) {
     for (const [name, key] of keys) {
       const span = tracing.spanOf(key)

@@ -1,5 +1,5 @@
 import type { Timer } from '@cassiopeia/env'
-import { CassioError, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { CassioError, invariant, KeyMap, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import type { Batch } from './transaction-batches'
 import {
   nameOf,
@@ -64,14 +64,14 @@ export function settle(jobs: readonly Job[], outcomes: readonly ProgramOutcome[]
 }
 
 export function byName(keys: readonly Buffer[]): Map<string, Buffer> {
-  const named = new Map<string, Buffer>()
+  const named = new KeyMap<Buffer>()
   for (const key of keys) named.set(nameOf(key), key)
   return named
 }
 
 /** All keys that the transactions need, as far as they are known. */
 export function keysOf({ jobs }: Batch<Job>): ReadonlyMap<string, Buffer> {
-  return new Map(jobs.flatMap(({ keys }) => [...keys]))
+  return new KeyMap(jobs.flatMap(({ keys }) => [...keys]))
 }
 
 /** The latest deadline of all transactions. */

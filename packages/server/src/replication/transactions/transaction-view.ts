@@ -1,6 +1,7 @@
 import {
   CassioError,
   invariant,
+  KeyMap,
   NO_STAMP,
   type StampText,
   type StoredValue,
@@ -51,7 +52,7 @@ export type LocalRead = (key: Buffer, name: string) => FoundKey | undefined
  * stamp. Programs keep stamps for later transactions, order them, and send them to clients.
  */
 export class TransactionView {
-  readonly missing = new Map<string, Buffer>()
+  readonly missing = new KeyMap<Buffer>()
   /** The size of all values that were read. */
   bytes = 0
   /** How many keys the current program has tried to read from this node's replica. */
@@ -64,9 +65,9 @@ export class TransactionView {
   lacksStamp = false
   /** The number of the current program. */
   private program = 0
-  private readonly seen = new Map<string, SeenKey>()
+  private readonly seen = new KeyMap<SeenKey>()
   /** The keys that the current attempt has changed, as they were before. */
-  private changes = new Map<string, SeenKey>()
+  private changes = new KeyMap<SeenKey>()
 
   constructor(
     readonly wallMs: number,
@@ -169,7 +170,7 @@ export class TransactionView {
   /** Runs a function, and undoes its changes if it fails. @throws what the function throws. */
   attempt<Result>(run: () => Result): Result {
     const outer = this.changes
-    this.changes = new Map()
+    this.changes = new KeyMap()
     try {
       const result = run()
       for (const [name, before] of this.changes) if (!outer.has(name)) outer.set(name, before)

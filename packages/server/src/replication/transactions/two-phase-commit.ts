@@ -3,6 +3,8 @@ import {
   CassioError,
   invariant,
   type KeyLock,
+  KeyMap,
+  KeySet,
   keyspaceIdOfKey,
   NO_STAMP,
   STAMP_BYTES,
@@ -258,7 +260,7 @@ export class TwoPhaseCommit {
     this.running.add(transaction)
     const renew = () => slots.renew(slot, transaction, deadlineMs)
     const renewal = new LockRenewal(renew, this.ports.time, this.patienceMs())
-    return { slots, slot, transaction, keys: new Map(), renewal }
+    return { slots, slot, transaction, keys: new KeyMap(), renewal }
   }
 
   /** @throws CassioError CASSIO_NO_KEYSPACE. */
@@ -276,7 +278,7 @@ export class TwoPhaseCommit {
 
   /** Carries out step 4. The record is used again once all keys have the new values. */
   private async finish({ slots, slot, transaction, keys }: HeldKeys, writes: readonly KeyWrite[]) {
-    const written = new Set(writes.map(({ key }) => nameOf(key)))
+    const written = new KeySet(writes.map(({ key }) => nameOf(key)))
     const others = [...keys].filter(([name]) => !written.has(name))
     invariant(others.length + writes.length === keys.size, 'each written key is locked')
     const unlocked = others.map(([, key]) => this.locks.unlock(key, transaction, undefined))

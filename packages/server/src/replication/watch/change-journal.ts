@@ -22,6 +22,7 @@ import {
   isSerial,
   isTransactionRecord,
   KEYSPACE_PREFIX_BYTES,
+  KeyMap,
   momentOf,
   ROUND_BYTES,
   type StampText,
@@ -84,14 +85,14 @@ export class ChangeJournal {
   /** Notices when keys expire, while a node asks for that. */
   expiries: ExpiryWatch | undefined
   view: ClusterView | undefined
-  private readonly recorders = new Map<string, Recorder>()
+  private readonly recorders = new KeyMap<Recorder>()
   /**
    * The lengths of all followed prefixes. Only prefixes of these lengths are looked up for a key.
    */
   private prefixLengths: readonly number[] = []
   /** How many followed prefixes have each of these lengths. */
   private readonly lengthCounts = new Map<number, number>()
-  private readonly byPrefix = new Map<string, Recorder[]>()
+  private readonly byPrefix = new KeyMap<Recorder[]>()
   private readonly pages = new JournalPages()
   private namesBytes = 0
   private bytes = 0

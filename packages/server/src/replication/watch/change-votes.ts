@@ -1,4 +1,4 @@
-import { cellKey, invariant, quorum, type StampText } from '@cassiopeia/protocol'
+import { cellKey, invariant, KeyMap, quorum, type StampText } from '@cassiopeia/protocol'
 import {
   type Change,
   isCounted,
@@ -46,12 +46,12 @@ export class ChangeVotes {
   /** Set when an acknowledged change may have been dropped. The owner resets it. */
   hasGap = false
   /** In the order of their last changes. */
-  private readonly keys = new Map<string, KeyVersions>()
+  private readonly keys = new KeyMap<KeyVersions>()
   /** The keys with versions that wait, and those with one that came before the last checkpoint. */
   private readonly waiting = new Set<KeyVersions>()
   private unsettled = new Set<KeyVersions>()
   /** Late changes of keys that are not remembered, and the replicas that have shown them. */
-  private readonly late = new Map<string, Set<string>>()
+  private readonly late = new KeyMap<Set<string>>()
   /** The time of the newest stamp that was reported for any key that is forgotten now. */
   private floorMs = 0
   private age = 0

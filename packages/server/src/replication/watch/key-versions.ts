@@ -1,4 +1,4 @@
-import { invariant, NO_STAMP, quorum, type StampText } from '@cassiopeia/protocol'
+import { invariant, KeyMap, NO_STAMP, quorum, type StampText } from '@cassiopeia/protocol'
 
 /**
  * Decides which versions of one key a watch reports, and when. Pure.
@@ -149,7 +149,7 @@ export class KeyVersions {
   /** Set when rule 7 or 9 applies. The owner resets it. */
   hasGap = false
   /** The highest version that each replica has shown. */
-  private readonly shown = new Map<string, StampText>()
+  private readonly shown = new KeyMap<StampText>()
   /** Versions that are neither reported nor dropped yet, in order. */
   private pending: Version[] = []
   /** The highest ballot that is known to be decided, and its version. */

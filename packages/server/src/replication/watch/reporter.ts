@@ -6,6 +6,7 @@ import {
   cellValue,
   compareStamps,
   HEADER_KIND,
+  KeyMap,
   omittedCell,
   type StampText,
   ValueKind,
@@ -145,7 +146,7 @@ export class Reporter {
 
 /** Returns the changes that no later one of the list overwrites. */
 function latestOfEachKey(changes: readonly Change[]): ReadonlySet<Change> {
-  const byKey = new Map(changes.map((each) => [cellKey(each.cell, 0).toString('latin1'), each]))
+  const byKey = new KeyMap(changes.map((each) => [cellKey(each.cell, 0).toString('latin1'), each]))
   return new Set(byKey.values())
 }
 

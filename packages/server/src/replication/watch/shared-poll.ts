@@ -4,6 +4,7 @@ import {
   type ChangesParams,
   heldAtLeastMs,
   invariant,
+  KeyMap,
   type PollAnswer,
   type PollParams,
   type PollQuestion,
@@ -79,7 +80,7 @@ const NO_BYTES = Buffer.alloc(0)
 
 /** One session of polls. See the top of this file. */
 export class SharedPoll {
-  private readonly byKey = new Map<string, Question>()
+  private readonly byKey = new KeyMap<Question>()
   private readonly byId = new Map<number, Question>()
   private readonly unsent = new Set<Question>()
   /** Standing questions without an asker. The next poll withdraws them. */

@@ -1,4 +1,5 @@
 import { MinHeap } from '@cassiopeia/env'
+import { KeyMap } from '@cassiopeia/protocol'
 
 /** A key with an expiry in the future. */
 export interface UpcomingExpiry {
@@ -18,7 +19,7 @@ export class UpcomingExpiries {
   horizonMs = Number.POSITIVE_INFINITY
   /** Some entries may be outdated: `times` has the current expiry of each key. */
   private readonly heap = new MinHeap<UpcomingExpiry>((a, b) => a.expiryMs < b.expiryMs)
-  private readonly times = new Map<string, number>()
+  private readonly times = new KeyMap<number>()
   private bytes = 0
 
   constructor(private readonly bytesMax = BYTES_MAX) {}

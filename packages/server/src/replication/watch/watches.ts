@@ -5,6 +5,7 @@ import {
   ConsistencyLevel,
   type HurryParams,
   invariant,
+  KeyMap,
   keyspaceById,
   keyspaceIdOfKey,
   noKeyspaceError,
@@ -83,7 +84,7 @@ export class Watches {
   readonly journals: MemberJournals
   private readonly feedPorts: Omit<FeedPorts, keyof FeedReads>
   /** The feeds that new watchers join, by `feedName`. */
-  private readonly shared = new Map<string, Feed>()
+  private readonly shared = new KeyMap<Feed>()
   private readonly feeds = new Set<Feed>()
   private readonly expiryFeeds = new Set<ExpiryFeed>()
   private readonly feedOf = new Map<Watcher, Feed>()

@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import type { FoundValue } from './key-operation'
 
 /** An entry takes this much memory besides its key and value. */
@@ -10,7 +11,7 @@ const OVERHEAD_BYTES = 300
  */
 export class AssembledValues {
   /** The least recently used entry comes first. */
-  private readonly values = new Map<string, FoundValue>()
+  private readonly values = new KeyMap<FoundValue>()
   private bytes = 0
 
   constructor(private readonly bytesMax: number) {}

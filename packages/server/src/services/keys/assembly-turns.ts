@@ -1,4 +1,5 @@
 import { Sleeper, type Timers } from '@cassiopeia/env'
+import { KeyMap } from '@cassiopeia/protocol'
 
 /** A rest lasts this many times as long as the read before it. */
 const RESTS = 3
@@ -40,8 +41,8 @@ interface KeyTurns<Result> {
  */
 export class AssemblyTurns<Result> {
   /** Both are by the key's bytes as latin1. The rest that ends first comes first. */
-  private readonly keys = new Map<string, KeyTurns<Result>>()
-  private readonly restsUntilMs = new Map<string, number>()
+  private readonly keys = new KeyMap<KeyTurns<Result>>()
+  private readonly restsUntilMs = new KeyMap<number>()
   private lastRestUntilMs = Number.NEGATIVE_INFINITY
   private readonly sleepers = new Set<Sleeper>()
   private closed = false

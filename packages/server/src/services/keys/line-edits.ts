@@ -6,6 +6,7 @@ import {
   editLine,
   encodeValue,
   invariant,
+  KeyMap,
   keptForMs,
   type LineEdit,
   type LockLine,
@@ -42,7 +43,7 @@ const NEXT_ROUND: SerialAnswer = Object.freeze({ applied: false })
 /** Applies joins, heartbeats and leaves to the lines of locks. See the top of this file. */
 export class LineEdits {
   /** By the key's name: resolves when the latest join has ended. Each call's deadline bounds it. */
-  private readonly joins = new Map<string, Promise<unknown>>()
+  private readonly joins = new KeyMap<Promise<unknown>>()
   /** The stamp of the latest edit that is not a join, and had no join before it in its round. */
   private beforeJoin: StampText | undefined
 

@@ -4,6 +4,7 @@ import {
   HEADER_KIND,
   invariant,
   isColocatedKey,
+  KeyMap,
   keyspaceIdOfKey,
   type StampText,
   type StoredValue,
@@ -61,7 +62,7 @@ export interface AtomicKeys {
 export class TransactionKeys implements AtomicKeys {
   readonly messages: Message[] = []
   /** The changed keys, for clients that wait for a change. */
-  readonly changed = new Map<string, Buffer>()
+  readonly changed = new KeyMap<Buffer>()
   private messagesBytes = 0
 
   constructor(

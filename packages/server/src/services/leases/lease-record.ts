@@ -1,5 +1,6 @@
 import {
   CassioError,
+  KeyMap,
   LEASE_HOLDER_DIGITS,
   LEASE_KEY_PREFIX,
   type Moment,
@@ -129,7 +130,7 @@ export function withKeys(
   added: readonly Buffer[],
   forget?: { readonly sequence: number; readonly keys: readonly Buffer[] },
 ): LeaseSession {
-  const keys = new Map(keysOf(session).map((key) => [key.toString('latin1'), key]))
+  const keys = new KeyMap(keysOf(session).map((key) => [key.toString('latin1'), key]))
   const isLater = forget !== undefined && forget.sequence > session.sequence
   if (isLater) for (const key of forget.keys) keys.delete(key.toString('latin1'))
   const { size } = keys

@@ -7,6 +7,7 @@ import {
   type CassioError as Failure,
   formatStamp,
   HEADER_KIND,
+  KeySet,
   parseDuration,
   readJson,
   readKeyNotation,
@@ -186,7 +187,7 @@ const RESULT_LINE = Object.freeze({
 function* inTurns(operations: readonly Operation[]): Generator<readonly Operation[], void> {
   let some: Operation[] = []
   let reads = 0
-  const keys = new Set<string>()
+  const keys = new KeySet()
   for (const operation of operations) {
     const name = operation.key.toString('latin1')
     if (some.length === AT_ONCE || reads === READS_AT_ONCE || keys.has(name)) {

@@ -1,5 +1,5 @@
 import type { Usage } from '@cassiopeia/env'
-import { type NodeStatus, type PackedScanPage, unpackCells } from '@cassiopeia/protocol'
+import { KeySet, type NodeStatus, type PackedScanPage, unpackCells } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { argument, many, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
@@ -58,7 +58,7 @@ function withoutMetrics(all: Readonly<Record<string, Fields>>): Readonly<Record<
 
 /** @param names The requested sections; all if there are none. */
 function infoText(all: Readonly<Record<string, Fields>>, names: readonly Buffer[]): string {
-  const wanted = new Set(names.map((name) => name.toString('latin1').toLowerCase()))
+  const wanted = new KeySet(names.map((name) => name.toString('latin1').toLowerCase()))
   const isAll =
     wanted.size === 0 || ['all', 'default', 'everything'].some((each) => wanted.has(each))
   return Object.entries(all)

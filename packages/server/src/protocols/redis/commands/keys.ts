@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../services/keys/key-operation'
 import { KEY, many } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
@@ -89,7 +90,7 @@ function countAtOnce(operation: KeyOperation<number>): NonNullable<CommandSpec['
 
 async function deleteMany(session: RespSession, args: Buffer[]): Promise<Reply> {
   const { keyService } = session.gateway
-  const keys = [...new Map(args.map((key) => [key.toString('latin1'), key])).values()]
+  const keys = [...new KeyMap(args.map((key) => [key.toString('latin1'), key])).values()]
   let deleted = 0
   try {
     const found = await forEach(session, keys, async (key) => {

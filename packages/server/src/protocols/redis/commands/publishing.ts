@@ -1,4 +1,4 @@
-import { isLocalLevel } from '@cassiopeia/protocol'
+import { isLocalLevel, KeyMap } from '@cassiopeia/protocol'
 import { argument, many, optional } from '../arguments/command-arguments'
 import { Glob } from '../arguments/glob'
 import type { CommandSpec } from '../command'
@@ -40,7 +40,7 @@ const SUBCOMMANDS: Subcommands = {
     run: async ({ gateway, login, keyspace }, [pattern]) => {
       const glob = pattern && new Glob(pattern)
       const names = (await subscribersOf(gateway, [], true)).flatMap((each) => each.names)
-      const distinct = new Map(names.map((name) => [name.toString('latin1'), name])).values()
+      const distinct = new KeyMap(names.map((name) => [name.toString('latin1'), name])).values()
       return [...distinct].filter(
         (name) => maySubscribe(login.permissions, name, keyspace) && (glob?.matches(name) ?? true),
       )

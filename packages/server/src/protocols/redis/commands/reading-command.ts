@@ -1,4 +1,4 @@
-import { HEADER_KIND, invariant } from '@cassiopeia/protocol'
+import { HEADER_KIND, invariant, KeyMap } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../../replication/headers/element-session'
 import { OUTDATED } from '../../../services/keys/collection-reads'
 import { type FoundValue, foundWith, type KeyOperation } from '../../../services/keys/key-operation'
@@ -22,10 +22,10 @@ const KEYS_MAX = 100_000
  */
 class ReadKeys implements AtomicKeys {
   readonly changedKeys = []
-  readonly missing = new Map<string, Buffer>()
+  readonly missing = new KeyMap<Buffer>()
   /** Opens large collections while the command runs. */
   elements: ElementSession | undefined
-  private readonly found = new Map<string, FoundValue | undefined>()
+  private readonly found = new KeyMap<FoundValue | undefined>()
 
   get size(): number {
     return this.found.size

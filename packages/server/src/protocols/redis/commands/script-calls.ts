@@ -1,5 +1,5 @@
 import type { ScriptCall } from '@cassiopeia/lua'
-import { invariant, withoutKeyspace } from '@cassiopeia/protocol'
+import { invariant, KeySet, withoutKeyspace } from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../replication/transactions/forwarding'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
@@ -257,7 +257,7 @@ function withChanges(
   const changed = [...keys.changedKeys].filter((key) => prefixOf(key).equals(keyspace.prefix))
   if (changed.length === 0) return names
   const glob = new Glob(pattern)
-  const own = new Set(changed.map((key) => withoutKeyspace(key).toString('latin1')))
+  const own = new KeySet(changed.map((key) => withoutKeyspace(key).toString('latin1')))
   return [
     ...names.filter((name) => !own.has(name.toString('latin1'))),
     ...changed

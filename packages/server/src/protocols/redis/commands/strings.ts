@@ -1,4 +1,4 @@
-import type { StoredValue } from '@cassiopeia/protocol'
+import { KeyMap, type StoredValue } from '@cassiopeia/protocol'
 import type { FoundValue } from '../../../services/keys/key-operation'
 import {
   argument,
@@ -293,7 +293,7 @@ function set(
 
 async function setMany(session: RespSession, args: Buffer[]): Promise<Reply> {
   // If a key is given twice, only its last value is written, because the two writes would race.
-  const values = new Map(
+  const values = new KeyMap(
     pairsOf(args, 'mset').map((pair) => [pair[0].toString('latin1'), pair] as const),
   )
   let written = 0

@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import { DataType, fault, Items } from './items'
 
 export interface ScoredMember {
@@ -63,7 +64,7 @@ export class ScoredItems extends Items {
   indexesOf(members: readonly Buffer[]): number[] {
     if (members.length < TOGETHER_MIN) return members.map((member) => this.indexOf(member))
     const names = members.map((member) => member.toString('latin1'))
-    const indexes = new Map(names.map((name) => [name, -1]))
+    const indexes = new KeyMap(names.map((name) => [name, -1]))
     for (let i = 0; i < this.count; i += 1) {
       const start = this.startOf(i) + SCORE_BYTES
       const name = this.bytes.toString('latin1', start, this.startOf(i + 1))

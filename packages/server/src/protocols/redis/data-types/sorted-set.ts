@@ -1,4 +1,4 @@
-import { formatScore } from '@cassiopeia/protocol'
+import { formatScore, KeyMap } from '@cassiopeia/protocol'
 import { refusal } from '../protocol/refusals'
 import { distinct } from './arguments'
 import type { Change } from './change'
@@ -35,7 +35,7 @@ export function zadd(
   const set = sortedMembersOf(present)
   const found = set.statesOf(entries.map((entry) => entry.member))
   // If a member is given twice, the second one sees the result of the first.
-  const states = new Map<string, MemberState>()
+  const states = new KeyMap<MemberState>()
   let reply = 0
   entries.forEach(({ member, score }, i) => {
     const name = member.toString('latin1')

@@ -1,3 +1,4 @@
+import { KeySet } from '@cassiopeia/protocol'
 import {
   type Collection,
   inconsistent,
@@ -104,7 +105,7 @@ export class CombinedSets {
   private *collect(alternative: string, add: (member: Buffer) => void): Steps<void> {
     const limit = this.large && new ReadLimit(alternative, this.read.length)
     if (this.how === 'sunion') for (const set of this.read) checkFits(set, alternative)
-    const seen = this.read.length > 1 ? new Set<string>() : undefined
+    const seen = this.read.length > 1 ? new KeySet() : undefined
     for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined; ) {
       const part: Part = yield* this.partAt(cursor)
       for (const member of part.members) {
@@ -131,7 +132,7 @@ export class CombinedSets {
 
   /** Gathers several parts if few of their members are in the result. */
   private *pageAt(first: PartCursor): Steps<CollectionPage<PartCursor>> {
-    const members = new Set<string>()
+    const members = new KeySet()
     let next: PartCursor | undefined = first
     for (let [parts, bytes] = [0, 0]; next !== undefined && parts < PAGE_PARTS_MAX; parts += 1) {
       if (members.size >= PAGE.count || bytes >= PAGE.bytes) break

@@ -1,4 +1,4 @@
-import { ITEMS_TYPE_AT } from '@cassiopeia/protocol'
+import { ITEMS_TYPE_AT, KeyMap } from '@cassiopeia/protocol'
 import type { Collection, ScanInput, Steps } from '../../../../replication/headers/collection'
 import { DataType } from '../items'
 import { ReadLimit } from '../large/read-limit'
@@ -31,7 +31,7 @@ export function zunion(
 ): readonly ScoredMember[] {
   const { aggregate = 'sum' } = options
   return collect('zunion', operands, options, function* (sources, add) {
-    const all = new Map<string, Combined>()
+    const all = new KeyMap<Combined>()
     for (const { source, weight } of smallestFirst(sources, options)) {
       yield* source.visitAll((members) => {
         for (const { member, score } of members) {
@@ -182,7 +182,7 @@ function smallSource(present: Buffer | undefined): Source {
       return typeof result === 'boolean' ? result : yield* result
     },
     *scoresOf(wanted) {
-      scores ??= new Map(members.map(({ member, score }) => [member.toString('latin1'), score]))
+      scores ??= new KeyMap(members.map(({ member, score }) => [member.toString('latin1'), score]))
       return wanted.map((member) => scores!.get(member.toString('latin1')))
     },
   }

@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import type { Element, Steps } from '../../../../replication/headers/collection'
 import { pick, pickCounted, seededUnit, type Unit } from '../picks'
 import { POSITIONS } from '../scan-items'
@@ -67,7 +68,7 @@ function* fromWindows(table: MemberTable, count: number, unit: Unit): Steps<Elem
   const share = Math.ceil(count / WINDOWS_MAX)
   const size = Math.max(WINDOW_MIN, WINDOW_FACTOR * share)
   const limit = new ReadLimit(ALTERNATIVE)
-  const picked = new Map<string, Element>()
+  const picked = new KeyMap<Element>()
   for (let windows = 0; windows < 4 * WINDOWS_MAX; windows += 1) {
     const visit = choosing(size, Math.min(share, count - picked.size), unit, (element) => {
       limit.take(sizeOf(element))

@@ -1,4 +1,4 @@
-import { readUint32, readUint48, writeUint32, writeUint48 } from '@cassiopeia/protocol'
+import { KeyMap, readUint32, readUint48, writeUint32, writeUint48 } from '@cassiopeia/protocol'
 import {
   type Collection,
   type Element,
@@ -90,7 +90,7 @@ export class LargeGroup implements Group {
   private readonly pending: RecordTree
   /** The consumers that were read or made, by number and by name. Null: there is none. */
   private readonly consumers = new Map<number, OpenConsumer>()
-  private readonly named = new Map<string, OpenConsumer | null>()
+  private readonly named = new KeyMap<OpenConsumer | null>()
   /** Whether `named` has all consumers. */
   private readonly isNew: boolean
 
