@@ -25,8 +25,8 @@ export interface Membership {
   /** The number of nodes that had ever left, and whose journals the feed no longer needed. */
   readonly departed: number
   /**
-   * The oldest map whose replicas may have acknowledged a write that the feed had not seen. A cursor
-   * with a scope has `EARLY_EPOCH` instead if that map was below feature level 2.
+   * The oldest map whose replicas may have acknowledged a write that the feed had not seen. A
+   * cursor with a scope has `EARLY_EPOCH` instead if that map was below feature level 2.
    */
   readonly epoch: number
 }

@@ -36,8 +36,8 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * 5. *The holders in maps that the feed has not seen count as former holders.* Its node may skip
  *    maps, and a cursor may be old. The node remembers the latest changes of the map. Without them,
  *    any quorum of the members may have taken a write, or any one if a factor may have changed. If
- *    the feed has not followed all members, the watchers get a gap in the second case. In the first,
- *    rule 4 protects a key: the replicas that have not joined were holders all the time.
+ *    the feed has not followed all members, the watchers get a gap in the second case. In the
+ *    first, rule 4 protects a key: the replicas that have not joined were holders all the time.
  * 6. *If a row's quorum leaves the cluster, the watchers get a gap.*
  *
  * Rules 2 and 3 also apply to a feed that follows all members. Otherwise a newcomer could show a

@@ -43,6 +43,7 @@ export class Reporter {
   /** Resolves when all calls so far have reached the watchers. */
   done: Promise<void> = Promise.resolve()
   private pendingCalls = 0
+  private isGapPending = false
   private isClosed = false
 
   /** @param batchBytes The approximate size of a batch for watchers. */
@@ -82,8 +83,14 @@ export class Reporter {
     })
   }
 
+  /** A gap that has not reached the watchers yet also stands for this one. */
   reportGap(reason: string): void {
-    this.inOrder(async () => this.pass([{ type: 'gap', reason }]))
+    if (this.isGapPending) return
+    this.isGapPending = true
+    this.inOrder(async () => {
+      this.isGapPending = false
+      this.pass([{ type: 'gap', reason }])
+    })
   }
 
   /** @param currentMs See `WatchBatch`. */
