@@ -7,7 +7,7 @@ import { RequestGate } from '../../../packages/server/src/replication/coordinato
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
 import { PeerBatches } from '../../../packages/server/src/replication/paxos/peer-batches'
 import { AtomicShare } from '../../../packages/server/src/replication/replica/atomic-share'
-import { type PlantedBug, replace, replaceGetter } from './planted-bug'
+import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const STALL = { rig: 'tests', suites: ['test/sim/overload/stall'] } as const
 const OVERLOAD = { rig: 'tests', suites: ['test/sim/overload/overload'] } as const
@@ -52,32 +52,50 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   },
   {
     ...STALL,
-    name: 'the wheel of deadlines starts a timer although it has one',
+    name: 'a tick of the wheel starts a timer although `watch` has started one',
     tests: 'disks stall',
-    plant: () =>
-      replace(
-        Coordination,
-        'arm',
-        (arm) =>
-          function (this: { timer: unknown }) {
-            this.timer = undefined
-            arm.call(this)
-          },
-      ),
+    plant: () => {
+      let isWatching = false
+      return all(
+        replace(
+          Coordination,
+          'watch',
+          (watch) =>
+            function (this: Coordination, ...watched: unknown[]) {
+              isWatching = true
+              watch.apply(this, watched)
+              isWatching = false
+            },
+        ),
+        replace(
+          Coordination,
+          'arm',
+          (arm) =>
+            function (this: { timer: unknown }) {
+              if (!isWatching) this.timer = undefined
+              arm.call(this)
+            },
+        ),
+      )
+    },
   },
   {
-    ...OVERLOAD,
+    rig: 'tests',
+    suites: ['packages/client/test/dispatch/writes'],
     name: 'the SDK takes a write for lost after one PONG',
-    tests: 'writes of the SDK at 10',
+    tests: 'answers a PING',
     plant: () =>
-      replace(
-        NodeConnection,
-        'onPong',
-        (onPong) =>
-          function (this: { caughtUpMs: number; pongedMs: number }, ...pong: unknown[]) {
-            onPong.apply(this, pong)
-            this.caughtUpMs = this.pongedMs
-          },
+      all(
+        replace(NodeConnection, 'catchUp', () => NodeConnection.prototype.ping),
+        replace(
+          NodeConnection,
+          'onPong',
+          (onPong) =>
+            function (this: { caughtUpMs: number; pongedMs: number }, ...pong: unknown[]) {
+              onPong.apply(this, pong)
+              this.caughtUpMs = this.pongedMs
+            },
+        ),
       ),
   },
   {
@@ -89,7 +107,7 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   {
     ...BUSY,
     name: 'a write fails as soon as its replicas have no space',
-    tests: 'beside GETSETs',
+    tests: 'all refuse',
     plant: () => replace(BusyReplicas, 'awaits', () => () => false),
   },
   {
@@ -115,9 +133,10 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
     plant: () => replace(AtomicShare, 'fits', () => () => true),
   },
   {
-    ...BUSY,
+    rig: 'tests',
+    suites: ['packages/server/test/replication/paxos/peer-batches'],
     name: 'rounds send cells to a link that is full',
-    tests: 'beside GETSETs',
+    tests: 'link is nearly full',
     plant: () =>
       replace(
         PeerBatches,

@@ -80,6 +80,7 @@ describe('busy replicas', () => {
     await cluster.advance(2 * ATTEMPT_MS)
     cluster.resume(0)
     expect((await cluster.run(answer)).error).toBeDefined()
+    await cluster.advance(100)
     expect(await copiesOf(cluster, 'k')).toEqual([undefined, undefined, undefined])
   })
 

@@ -25,6 +25,18 @@ test('batch: an earlier version leaves out the answer to an accept: it is not se
   expect(call.mock.calls.map(([, method]) => method)).toEqual(['serial-many', 'serial-look'])
 })
 
+test('batch: the link is nearly full: only calls that leave space for writes are sent', async () => {
+  const call = jest.fn(async () => ({}))
+  const batches = new PeerBatches({ call }, DEFAULT_TUNING)
+  const hasBudgetFor = (bytes: number) => bytes <= 1_500_000
+  const peer = { name: 'peer', open: true, hasBudgetFor } as PeerLink
+  const accept = (bytes: number) =>
+    batches.call(peer, 'serial-accept', { cell: Buffer.alloc(bytes) }, 1_000)
+  await accept(700_000)
+  await expect(accept(1_000_000)).rejects.toMatchObject({ code: 'CASSIO_OVERLOADED' })
+  expect(call).toHaveBeenCalledTimes(1)
+})
+
 test('batch: no cell fits into the answer to a prepare: the rounds still succeed', async () => {
   const tuning = { 'paxos.batch-bytes': 1_024 }
   await withCluster({ nodes: 3, seed: 1, tuning }, async (cluster) => {
