@@ -90,9 +90,10 @@ export class ElementReader {
 
   /**
    * Reads what was guessed, and forgets the guesses.
+   * @param onSlice Called when a slice has been answered. Many or large guesses take several.
    * @returns whether all were right. @throws CassioError like all reads.
    */
-  async confirm(deadlineMs: number): Promise<boolean> {
+  async confirm(deadlineMs: number, onSlice?: () => unknown): Promise<boolean> {
     const known = this.known ?? new KnownElements()
     this.known = known
     const guessed = [...this.guessed]
@@ -107,6 +108,7 @@ export class ElementReader {
       const ranges = names.length > SLICE_KEYS_MAX ? [] : this.rangesFor(open, slices)
       await this.load(known, names.slice(0, SLICE_KEYS_MAX), ranges, deadlineMs)
       this.source.onLoaded?.()
+      onSlice?.()
     }
     return (
       guessed.every(([name, value]) => known.get(name) === (value?.toString('latin1') ?? null)) &&

@@ -162,18 +162,18 @@ export class ElementSession {
 
   /**
    * Reads what the current run has guessed, and does the scans that it has asked for.
-   * @param onPage Called for each page of a scan.
+   * @param onStep Called for each slice, and for each page of a scan.
    * @returns whether the run's results count. Otherwise the operations must run again.
    * @throws CassioError like all reads.
    */
-  async confirm(deadlineMs: number, onPage?: () => void): Promise<boolean> {
+  async confirm(deadlineMs: number, onStep?: () => void): Promise<boolean> {
     const { readers, scans } = this.use()
     this.isSlow = true
-    const checks = readers.filter(hasGuessed).map((reader) => reader.confirm(deadlineMs))
+    const checks = readers.filter(hasGuessed).map((reader) => reader.confirm(deadlineMs, onStep))
     const isRight = (await Promise.all(checks)).every((each) => each)
     if (isRight && !scans.isWanted) return true
     const goesOn = () => {
-      onPage?.()
+      onStep?.()
       return !this.isOutdated
     }
     if (isRight) await scans.runWanted(deadlineMs, goesOn)

@@ -125,7 +125,8 @@ export class LongScans {
 
   /**
    * Runs the scans that were asked for.
-   * @param goesOn Called before each page. If it returns false, no result may be used afterwards.
+   * @param goesOn Called before each page, and after each slice. Once it has returned false, no
+   *   result may be used.
    * @throws CassioError like all reads.
    */
   async runWanted(deadlineMs: number, goesOn: () => boolean): Promise<void> {
@@ -170,7 +171,7 @@ export class LongScans {
       const reader = new ElementReader({ ...source, own })
       let page = readNow(step.value, reader)
       if (!reader.hasGuessed) await new Promise<void>((resolve) => timers.soon(resolve))
-      while (reader.hasGuessed && !(await reader.confirm(deadlineMs))) {
+      while (reader.hasGuessed && !(await reader.confirm(deadlineMs, goesOn))) {
         page = readNow(step.value, reader)
       }
       bytes += bytesIn(step.value, page)

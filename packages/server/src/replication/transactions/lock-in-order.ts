@@ -62,7 +62,7 @@ export async function lockInOrder<Found>(
 const RENEWALS_PER_PATIENCE = 3
 
 /**
- * Renews the locks of a transaction that takes long because it has many keys or a long scan. Only
+ * Renews the locks of a transaction that takes long because it has many keys or many reads. Only
  * progress leads to a renewal, so other nodes still end a transaction that is stuck.
  */
 export class LockRenewal {

@@ -417,7 +417,8 @@ export class TransactionCoordinator {
     view: TransactionView,
     held: HeldKeys | undefined,
   ): Promise<readonly ProgramOutcome[]> {
-    const onPage = () => held?.renewal.onStep(undefined)
+    // Each read is progress. Otherwise other nodes would end every attempt that reads for long.
+    const onStep = () => held?.renewal.onStep(undefined)
     for (;;) {
       batch.jobs = batch.jobs.filter(({ isOver }) => !isOver)
       if (batch.jobs.length === 0) return []
@@ -433,8 +434,8 @@ export class TransactionCoordinator {
         return []
       }
       const elements = view.elements!
-      if (run.isSpoiled) await this.load(keysOf(batch), view, endOf(batch))
-      else if (elements.isConfirmed || (await elements.confirm(endOf(batch), onPage))) {
+      if (run.isSpoiled) await this.load(keysOf(batch), view, endOf(batch), onStep)
+      else if (elements.isConfirmed || (await elements.confirm(endOf(batch), onStep))) {
         return run.outcomes
       }
       view.reset()
@@ -531,11 +532,13 @@ export class TransactionCoordinator {
     keys: ReadonlyMap<string, Buffer>,
     view: TransactionView,
     deadlineMs: number,
+    onRead?: () => void,
   ): Promise<void> {
     const missing = [...keys].filter(([name]) => !view.has(name)).map(([, key]) => ({ key }))
     await all(missing, async ({ key }) => {
       if (view.bytes > READ_BYTES_MAX) throw tooManyBytes()
       view.load(key, await this.serial.read(key, deadlineMs))
+      onRead?.()
     })
   }
 }

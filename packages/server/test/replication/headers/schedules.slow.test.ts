@@ -3,6 +3,7 @@ import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol
 import { byTier } from '../../../../../test/tiers'
 import { listedBytesOf } from '../../../src/replication/headers/header'
 import type { SerialService } from '../../../src/replication/paxos/serial-service'
+import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -87,6 +88,13 @@ class Scene {
     const { partitions } = this.cluster.node(node).coordinator
     const slice = partitions.slice.bind(partitions)
     partitions.slice = (...given) => sleep(this.timers, ms).then(() => slice(...given))
+  }
+
+  /** Delays all atomic reads of a node. */
+  slowReads(node: number, ms: number) {
+    const serial = this.serial(node)
+    const read = serial.read.bind(serial)
+    serial.read = (...given) => sleep(this.timers, ms).then(() => read(...given))
   }
 
   /** Replaces a node's next call. */
@@ -385,6 +393,69 @@ scenario(
     const scans = [0, 1, 2].map((node) => scene.countScans(node))
     expect(await scene.ask(1, 'EVAL', script, 1, KEY)).toBe(1 + ITEMS.length)
     expect(scans.map(({ mock }) => mock.calls.length)).toEqual([0, 2, 0])
+    const replies = await stop()
+    expect(replies).toEqual(counting(replies))
+  },
+)
+
+/** A slice answers with one of these fields, so reading them all takes longer than others wait. */
+const WIDE_FIELDS = ITEMS.slice(0, 8)
+const SMALL_SLICES = { 'replica.slice-bytes': 1_024, 'transactions.patience-ms': 400 }
+
+for (const [what, tuning, words] of [
+  ['HDEL', SMALL_SLICES, ['HDEL', KEY, ...WIDE_FIELDS]],
+  [
+    'a page of a long scan',
+    { ...SMALL_SLICES, 'collections.short-scan': -1, 'transactions.hasty-attempts': 0 },
+    [
+      'EVAL',
+      "return #redis.call('HMGET', KEYS[1], unpack(ARGV)) - 1024",
+      1,
+      KEY,
+      ...ITEMS.slice(0, 1_032),
+    ],
+  ],
+] as const) {
+  scenario(
+    `another node keeps writing: ${what} takes many slices, and keeps its lock`,
+    { tuning },
+    async (scene) => {
+      await scene.set(0, ...WIDE_FIELDS.flatMap((field) => [field, 'x'.repeat(2_000)]))
+      await scene.cluster.advance(300)
+      scene.slowSlices(1, 100)
+      scene.stopForwarding()
+      const stop = await scene.repeat(0, () => ['HINCRBY', KEY, 'first', 1])
+      const holds = jest.spyOn(TwoPhaseCommit.prototype, 'hold')
+      expect(await scene.ask(1, ...words)).toBe(WIDE_FIELDS.length)
+      expect(holds).toHaveBeenCalledTimes(1)
+      holds.mockRestore()
+      const replies = await stop()
+      expect(replies).toEqual(counting(replies))
+    },
+  )
+}
+
+scenario(
+  'another node keeps writing: a script reads key after key, and keeps its lock',
+  {
+    tuning: {
+      'transactions.patience-ms': 400,
+      'transactions.hasty-attempts': 0,
+      'transactions.read-at-hand': false,
+    },
+  },
+  async (scene) => {
+    await scene.ask(0, 'MSET', ...ITEMS.slice(0, 10).flatMap((item, i) => [item, ITEMS[i + 1]!]))
+    scene.slowReads(1, 100)
+    scene.stopForwarding()
+    const stop = await scene.repeat(0, () => ['HINCRBY', KEY, 'first', 1])
+    const script = `local key, links = 'item0', -1
+      while key do key, links = redis.call('GET', key), links + 1 end
+      return redis.call('HINCRBY', KEYS[1], 'links', links)`
+    const holds = jest.spyOn(TwoPhaseCommit.prototype, 'hold')
+    expect(await scene.ask(1, 'EVAL', script, 1, KEY)).toBe(10)
+    expect(holds).toHaveBeenCalledTimes(1)
+    holds.mockRestore()
     const replies = await stop()
     expect(replies).toEqual(counting(replies))
   },
