@@ -2,6 +2,9 @@
  * Sets thresholds and switches shortcuts. Answers never depend on either, only their cost does. A
  * simulation draws both from its seed, so that rare paths become common.
  *
+ * A limit of the product is read as a threshold whose `min` is its usual value. No seed lowers it,
+ * because requests are refused at a limit. Only a test that names it does.
+ *
  * Code asks once, when it is constructed. Names begin with the subsystem: 'paxos.busy-keys'.
  */
 export interface Tuning {

@@ -2,11 +2,15 @@ import type { Tuning } from '../tuning'
 import { KeyedRandom, type Seed } from './keyed-random'
 
 /**
- * 'drawn': the seed decides. `drawnAtLeast`: the same, with higher minimums for some thresholds.
- * Otherwise the values of some thresholds, and `false` for the shortcuts that are off.
+ * 'drawn': the seed decides. `drawnAtLeast`: the same, with higher minimums for some thresholds,
+ * and with given values for those in `except`. Otherwise the values of some thresholds, and `false`
+ * for the shortcuts that are off.
  */
-export type TuningChoice = 'drawn' | { readonly drawnAtLeast: Minimums } | GivenTuning
-type Minimums = Readonly<Record<string, number>>
+export type TuningChoice =
+  | 'drawn'
+  | { readonly drawnAtLeast: Thresholds; readonly except?: Thresholds }
+  | GivenTuning
+type Thresholds = Readonly<Record<string, number>>
 type GivenTuning = Readonly<Record<string, number | false>>
 
 /** The share of worlds in which a threshold is lowered, and of those, set to its minimum. */
@@ -22,22 +26,25 @@ export class SimTuning {
   readonly changed = new Map<string, number | false>()
   /** Undefined if the seed decides. */
   private readonly given: GivenTuning | undefined
-  private readonly minimums: Minimums = {}
+  private readonly minimums: Thresholds = {}
+  private readonly exceptions: Thresholds = {}
 
   constructor(
     private readonly seed: Seed,
     choice: TuningChoice,
   ) {
     if (choice === 'drawn') return
-    if (typeof choice.drawnAtLeast === 'object') this.minimums = choice.drawnAtLeast
-    else this.given = choice as GivenTuning
+    if (typeof choice.drawnAtLeast === 'object') {
+      this.minimums = choice.drawnAtLeast
+      if (typeof choice.except === 'object') this.exceptions = choice.except
+    } else this.given = choice as GivenTuning
   }
 
   of(process: string): Tuning {
     return {
       threshold: (name, usual, min) => {
         const value = Math.max(
-          this.threshold(name, usual, min),
+          this.exceptions[name] ?? this.threshold(name, usual, min),
           this.minimums[name] ?? Number.NEGATIVE_INFINITY,
         )
         if (value !== usual) this.changed.set(name, value)

@@ -33,6 +33,8 @@ export interface Remembered {
 
 /** The parts of the node that a session uses. */
 export interface SessionHost extends ScanPorts {
+  /** See `LISTED_BYTES_MAX`. */
+  readonly listedBytesMax: number
   sourceOf(generation: Generation, level: ConsistencyCode): CellSource
   remembered(key: Buffer, header: Header): Remembered
   /** See `proven-header.ts`. */
@@ -225,6 +227,7 @@ export class ElementSession {
         return digest
       },
       storedChanges: header.changes.log.length,
+      listedBytesMax: this.host.listedBytesMax,
       onRead: (elements, bytes) => this.count(elements * ELEMENT_BYTES + bytes),
       onChanged: (changed) => {
         this.listedBytes = Math.max(this.listedBytes, changed.listedBytes)

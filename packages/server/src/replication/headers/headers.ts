@@ -38,6 +38,7 @@ import { cellBytesOf, firstCellValue, Generation } from './generation'
 import { GenerationMemory } from './generation-memory'
 import { Header, HeaderValue, headerOf, listedBytesOf } from './header'
 import { ScanTurns, SHORT_SCAN_ELEMENTS } from './long-scans'
+import { LISTED_BYTES_MAX } from './open-collection'
 import { OwnCells } from './own-cells'
 
 /**
@@ -106,6 +107,7 @@ export class Headers implements SessionHost {
   readonly time: { refresh(): number }
   readonly turns = new ScanTurns()
   readonly shortScanElements: number
+  readonly listedBytesMax: number
   readonly limits: WriterLimits
   private readonly memory: GenerationMemory
   private readonly writer: ElementWriter
@@ -119,6 +121,11 @@ export class Headers implements SessionHost {
     this.timers = ports.timers
     this.time = time
     this.shortScanElements = tuning.threshold('collections.short-scan', SHORT_SCAN_ELEMENTS, 0)
+    this.listedBytesMax = tuning.threshold(
+      'collections.listed-bytes-max',
+      LISTED_BYTES_MAX,
+      LISTED_BYTES_MAX,
+    )
     this.limits = {
       mutationBytes: tuning.threshold('collections.mutation-bytes', MUTATION_BYTES_MAX, 1),
       waitingBytes: tuning.threshold('collections.waiting-bytes', KIB * KIB, 64),

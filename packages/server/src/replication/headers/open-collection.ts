@@ -44,6 +44,8 @@ export interface Lineage {
   readonly storedDigest: () => string
   /** How many of the listed changes come from the stored header. */
   readonly storedChanges: number
+  /** See `LISTED_BYTES_MAX`. */
+  readonly listedBytesMax: number
   /** Counts elements that were read from cells. @throws CassioError if they are too many. */
   readonly onRead: (elements: number, bytes: number) => void
   readonly onChanged: (header: Header) => void
@@ -157,8 +159,9 @@ export class OpenCollection implements Collection {
     const { changes } = this
     changes.add({ name: name.toString('latin1'), value, stamp: this.lineage.stamp() })
     this.length += 1
-    if (changes.bytes <= LISTED_BYTES_MAX) return
-    const limit = `one command or transaction can change ${LISTED_BYTES_MAX} bytes of a collection`
+    const { listedBytesMax } = this.lineage
+    if (changes.bytes <= listedBytesMax) return
+    const limit = `one command or transaction can change ${listedBytesMax} bytes of a collection`
     throw new CassioError('CASSIO_VALUE_TOO_LARGE', `${limit}; change fewer elements at a time`)
   }
 

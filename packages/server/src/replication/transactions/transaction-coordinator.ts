@@ -21,13 +21,14 @@ import {
   type TransactionOptions,
 } from './transaction-job'
 import {
-  KEYS_MAX,
   type LocalRead,
   nameOf,
   READ_BYTES_MAX,
+  type TransactionLimits,
   TransactionView,
   tooManyBytes,
   tooManyKeys,
+  transactionLimitsOf,
 } from './transaction-view'
 import {
   all,
@@ -85,6 +86,7 @@ export class TransactionCoordinator {
   private readonly lastElements = new WeakMap<Batch<Job>, ElementSession>()
   private isBeginning = false
   private closed = false
+  private readonly limits: TransactionLimits
   private readonly optimisticAttempts: number
   private readonly usesSoleCommit: boolean
   private readonly readsAtHand: boolean
@@ -96,6 +98,7 @@ export class TransactionCoordinator {
     private readonly ports: TransactionPorts,
   ) {
     const tuning = tuningOf(ports)
+    this.limits = transactionLimitsOf(tuning)
     const jobsMax = tuning.threshold('transactions.batch-size', JOBS_MAX, 2)
     this.batches = new TransactionBatches(usesShortcut(ports, 'transactions.batches') ? jobsMax : 1)
     this.optimisticAttempts = tuning.threshold(
@@ -313,6 +316,7 @@ export class TransactionCoordinator {
       wallMs,
       isLocalRead ? this.readerFor(batch, wallMs) : undefined,
       elements,
+      this.limits,
     )
     const held = locksFirst ? await this.commits.hold(keysOf(batch), view, endOf(batch)) : undefined
     if (locksFirst) view.expire(this.ports.clock.wallMs())
@@ -371,6 +375,7 @@ export class TransactionCoordinator {
         commit.wallMs,
         (key, name) => commit.read(key, name),
         elements,
+        this.limits,
       )
       const run = newRun()
       const isTimeUp = !this.runJobs(batch, view, run)
@@ -511,7 +516,7 @@ export class TransactionCoordinator {
     missing: readonly (readonly [string, Buffer])[],
   ): boolean {
     for (const [name, key] of missing) job.keys.set(name, key)
-    if (job.keys.size > KEYS_MAX) job.reject(tooManyKeys())
+    if (job.keys.size > this.limits.keysMax) job.reject(tooManyKeys(this.limits))
     return missing.every(([name]) => this.batches.claim(batch, name))
   }
 

@@ -1,5 +1,5 @@
 import type { Timer } from '@cassiopeia/env'
-import { CassioError, invariant, KeyMap, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { CassioError, invariant, KeyMap } from '@cassiopeia/protocol'
 import type { Batch } from './transaction-batches'
 import {
   nameOf,
@@ -113,14 +113,14 @@ export function runIn(
   isFirst: boolean,
 ): ProgramOutcome {
   const missing = view.missing.size
-  const { writtenBytes } = view
+  const { writtenBytes, limits } = view
   view.begin()
   try {
     const result = view.attempt(() => {
       const made = program(view)
       if (view.missing.size > missing) throw new Error('keys must be read first')
       if (view.lacksStamp) throw new Error('earlier changes must be committed first')
-      if (view.writtenBytes > VALUE_BYTES_MAX) throw tooManyWrites()
+      if (view.writtenBytes > limits.writtenBytesMax) throw tooManyWrites(limits)
       if (!isFirst && view.bytes > READ_BYTES_MAX) throw tooManyBytes()
       return made
     })

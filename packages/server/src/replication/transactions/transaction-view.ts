@@ -1,3 +1,4 @@
+import type { Tuning } from '@cassiopeia/env'
 import {
   CassioError,
   invariant,
@@ -29,15 +30,30 @@ const ABSENT: FoundKey = { value: undefined, changed: NO_STAMP }
 /** A program finds this in place of a stamp for a key that it has changed itself. */
 const OWN_CHANGE: StampText = ''
 
-/** The limits for what one transaction may read. */
-export const KEYS_MAX = 10_000
+/** The limit for what one transaction may read. */
 export const READ_BYTES_MAX: number = 64 * 1024 * 1024
+
+/** The most keys that one transaction may use, and the most bytes that it may write. */
+export interface TransactionLimits {
+  readonly keysMax: number
+  readonly writtenBytesMax: number
+}
+
+const LIMITS: TransactionLimits = { keysMax: 10_000, writtenBytesMax: VALUE_BYTES_MAX }
+
+export function transactionLimitsOf(tuning: Tuning): TransactionLimits {
+  const limit = (name: string, usual: number) => tuning.threshold(name, usual, usual)
+  return {
+    keysMax: limit('transactions.keys-max', LIMITS.keysMax),
+    writtenBytesMax: limit('transactions.written-bytes-max', LIMITS.writtenBytesMax),
+  }
+}
 
 /**
  * The limit for writes is checked when a program has ended, because it may delete what it has
- * written. It is stopped earlier if it has written this much.
+ * written. It is stopped earlier if it has written this many times as much.
  */
-const UNCHECKED_BYTES_MAX = 4 * VALUE_BYTES_MAX
+const UNCHECKED_FACTOR = 4
 
 /** Reads a key in this turn of the event loop. @returns undefined if that is impossible. */
 export type LocalRead = (key: Buffer, name: string) => FoundKey | undefined
@@ -74,6 +90,7 @@ export class TransactionView {
     private readonly readAtHand?: LocalRead,
     /** Opens large collections. */
     readonly elements?: ElementSession,
+    readonly limits: TransactionLimits = LIMITS,
   ) {}
 
   has(name: string): boolean {
@@ -120,7 +137,7 @@ export class TransactionView {
     return this.seen.get(nameOf(key))?.next !== undefined
   }
 
-  /** Call it before each program, so that each has its own limit of `KEYS_MAX` keys. */
+  /** Call it before each program, so that each has its own limit of `keysMax` keys. */
   begin(): void {
     this.program += 1
     this.lacksStamp = false
@@ -133,7 +150,7 @@ export class TransactionView {
   private readKey(key: Buffer, name: string): SeenKey | undefined {
     const seen = this.seen.get(name)
     if (seen !== undefined) return seen
-    if (this.localReads === KEYS_MAX) throw tooManyKeys()
+    if (this.localReads === this.limits.keysMax) throw tooManyKeys(this.limits)
     if (this.bytes > READ_BYTES_MAX || this.localKeyBytes > READ_BYTES_MAX) throw tooManyBytes()
     this.localReads += 1
     this.localKeyBytes += key.length
@@ -149,7 +166,8 @@ export class TransactionView {
     const seen = this.readKey(key, name)
     if (seen === undefined) return
     if (!this.changes.has(name)) this.changes.set(name, seen)
-    if (this.writtenBytes > UNCHECKED_BYTES_MAX) throw tooManyWrites()
+    const { limits } = this
+    if (this.writtenBytes > UNCHECKED_FACTOR * limits.writtenBytesMax) throw tooManyWrites(limits)
     const { value, changed, isLocalRead } = seen
     this.replace(name, {
       key: seen.key,
@@ -225,12 +243,12 @@ function writtenBytesOf(seen: SeenKey): number {
   return isWritten(seen) ? seen.key.length + valueBytesOf(seen.next) : 0
 }
 
-export function tooManyKeys(): CassioError {
-  return new CassioError('CASSIO_INVALID', `a transaction can use ${KEYS_MAX} keys`)
+export function tooManyKeys({ keysMax }: TransactionLimits): CassioError {
+  return new CassioError('CASSIO_INVALID', `a transaction can use ${keysMax} keys`)
 }
 
-export function tooManyWrites(): CassioError {
-  const message = `a transaction can write ${VALUE_BYTES_MAX} bytes`
+export function tooManyWrites({ writtenBytesMax }: TransactionLimits): CassioError {
+  const message = `a transaction can write ${writtenBytesMax} bytes`
   return new CassioError('CASSIO_VALUE_TOO_LARGE', message)
 }
 

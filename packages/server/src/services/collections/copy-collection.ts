@@ -1,6 +1,6 @@
 import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
 import type { Collection, Steps } from '../../replication/headers/collection'
-import type { CollectionForm, CollectionForms, PageLimits } from '../keys/collection-form'
+import type { CollectionForm, PageLimits } from '../keys/collection-form'
 import type { FoundValue } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 import type { AtomicKeys } from '../keys/transaction-keys'
@@ -12,8 +12,6 @@ import {
   unapplied,
 } from './staging'
 
-/** Adding a page of this size takes some milliseconds. */
-const COPY_PAGE: PageLimits = Object.freeze({ count: 1_024, bytes: 512 * 1024 })
 /** A transaction copies at most this many bytes of pages, and only if a header can list them. */
 const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
 
@@ -24,18 +22,18 @@ const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
  */
 export function copyInTransaction(
   keys: AtomicKeys,
-  forms: CollectionForms,
+  { forms, stagedPage }: Pick<KeyService, 'forms' | 'stagedPage'>,
   found: FoundValue,
   to: Buffer,
   limit: 'page' | 'whole',
 ): void {
   const source = found.open!()
-  const bytesMax = limit === 'page' ? COPY_PAGE.bytes : TRANSACTION_BYTES_MAX
-  if (source.bytes > bytesMax || (limit === 'page' && source.count > COPY_PAGE.count)) {
+  const bytesMax = limit === 'page' ? stagedPage.bytes : TRANSACTION_BYTES_MAX
+  if (source.bytes > bytesMax || (limit === 'page' && source.count > stagedPage.count)) {
     throw new CopyLimitError()
   }
   const form = forms(source.type)!
-  const pages = source.scan(['copy', bytesMax], () => allPages(form, source, bytesMax))
+  const pages = source.scan(['copy', bytesMax], () => allPages(form, source, stagedPage, bytesMax))
   const copy = keys.create(to, source.type)
   try {
     for (const page of pages) form.append(copy, page)
@@ -45,11 +43,16 @@ export function copyInTransaction(
   keys.update(to, () => ({ next: copy.toValue(found.expiryMs), reply: undefined }))
 }
 
-function* allPages(form: CollectionForm, source: Collection, bytesMax: number): Steps<Buffer[]> {
+function* allPages(
+  form: CollectionForm,
+  source: Collection,
+  limits: PageLimits,
+  bytesMax: number,
+): Steps<Buffer[]> {
   const pages: Buffer[] = []
   let bytes = 0
   for (let cursor: Buffer | undefined; ; ) {
-    const { value, next } = yield* form.page(source, cursor, COPY_PAGE)
+    const { value, next } = yield* form.page(source, cursor, limits)
     if (value !== undefined) pages.push(value)
     bytes += value?.length ?? 0
     if (bytes > bytesMax) throw new CopyLimitError()
@@ -67,7 +70,10 @@ export class CopyLimitError extends CassioError {
 }
 
 export interface CopyParts extends StagingParts {
-  readonly keyService: Pick<KeyService, 'transact' | 'update' | 'readInPlace' | 'forms'>
+  readonly keyService: Pick<
+    KeyService,
+    'transact' | 'update' | 'readInPlace' | 'forms' | 'stagedPage'
+  >
 }
 
 export interface CopyOrder {
@@ -107,7 +113,9 @@ async function copyOnce(
     if (!isSame(found)) return undefined
     const source = found.open!()
     const form = keyService.forms(source.type)!
-    const page = source.scan(['page', cursor], () => form.page(source, cursor, COPY_PAGE))
+    const page = source.scan(['page', cursor], () =>
+      form.page(source, cursor, keyService.stagedPage),
+    )
     return { ...page, stamp: found.stamp }
   }
   do {

@@ -53,7 +53,7 @@ import type { Program } from '../../replication/transactions/transaction-job'
 import type { TransactionView } from '../../replication/transactions/transaction-view'
 import { AwayTransactions } from './away-transactions'
 import { inSequence, RESULT_BYTES_MAX } from './change-sequence'
-import type { CollectionForms } from './collection-form'
+import type { CollectionForms, PageLimits } from './collection-form'
 import { homeError, OUTDATED, readElements } from './collection-reads'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
 import { NextValues } from './next-values'
@@ -132,6 +132,9 @@ const PIPELINED_SHARE_MAX = 1 / 4
  */
 const SMALLEST_BYTES = 64
 
+/** Adding a page of this size to a collection takes some milliseconds. */
+const STAGED_PAGE: PageLimits = Object.freeze({ count: 1_024, bytes: 512 * 1024 })
+
 const { QUORUM, ONE, LOCAL_ONE, LOCAL_QUORUM } = ConsistencyLevel
 
 /** What a tombstone has in place of a value. */
@@ -155,6 +158,8 @@ export class KeyService {
   /** Called with each message that a transaction has published. */
   onPublished: (channel: Buffer, message: Buffer) => void = () => {}
   readonly forms: CollectionForms
+  /** The size of a page of a collection that is copied or computed. */
+  readonly stagedPage: PageLimits
   private readonly valueBytesMax: number
   private readonly nextValues: NextValues
   private readonly resultBytesMax: number
@@ -165,6 +170,10 @@ export class KeyService {
     const { outputBudget, time, timers } = transport
     this.valueBytesMax = settings.valueBytesMax
     this.forms = owner.forms
+    this.stagedPage = {
+      count: tuningOf(transport).threshold('collections.page-items', STAGED_PAGE.count, 64),
+      bytes: STAGED_PAGE.bytes,
+    }
     this.away = new AwayTransactions(time, (change) => {
       owner.coordinator.shared.serial!.home!.queued += change
     })

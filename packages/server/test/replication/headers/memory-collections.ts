@@ -14,6 +14,7 @@ import { ElementSession, type SessionHost } from '../../../src/replication/heade
 import { Generation } from '../../../src/replication/headers/generation'
 import { Header, headerOf } from '../../../src/replication/headers/header'
 import { ScanTurns, SHORT_SCAN_ELEMENTS } from '../../../src/replication/headers/long-scans'
+import { LISTED_BYTES_MAX } from '../../../src/replication/headers/open-collection'
 import type { OwnCells } from '../../../src/replication/headers/own-cells'
 import { SortedNames } from '../../../src/replication/headers/sorted-names'
 import type { SliceRange } from '../../../src/replication/replica/slice'
@@ -99,6 +100,7 @@ export class MemoryCollections {
       timers: { soon: (run: () => void) => queueMicrotask(run) } as SessionHost['timers'],
       time: { refresh: () => 0 },
       turns: new ScanTurns(),
+      listedBytesMax: LISTED_BYTES_MAX,
       shortScanElements: options.shortScanElements ?? SHORT_SCAN_ELEMENTS,
       isProven: async () => false,
       stampTimeMs: () => 1_000,

@@ -114,7 +114,7 @@ function copying(caller: Caller, order: CopyOrder, limit: 'page' | 'whole'): Mul
     const found = keys.find(from)
     if (found === undefined || (!isReplacing && keys.find(to) !== undefined)) return 0
     if (found.kind !== HEADER_KIND) return keys.update(to, () => ({ next: found, reply: 1 }))
-    load().copyInTransaction(keys, caller.gateway.keyService.forms, found, to, limit)
+    load().copyInTransaction(keys, caller.gateway.keyService, found, to, limit)
     return 1
   }
 }

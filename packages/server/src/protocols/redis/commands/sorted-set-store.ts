@@ -1,14 +1,12 @@
 import { HEADER_KIND } from '@cassiopeia/protocol'
+import type { PageLimits } from '../../../services/keys/collection-form'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import type { ScoredMember } from '../data-types/scored-items'
 import { storedSortedSet } from '../data-types/stored-form'
 import type { StoreRequest } from './storing-command'
 
-/** A transaction stores at most this many members of large sources. More are stored in pages. */
-const AT_ONCE_MAX = 4_096
-/** A page ends with the member that reaches one of these. */
-const PAGE_MEMBERS = 1_024
-const PAGE_BYTES = 512 * 1024
+/** One transaction stores the members of at most this many pages from large sources. */
+const TRANSACTION_PAGES_MAX = 4
 
 /** The whole result is found for the first page, so the cursor carries it. */
 interface Cursor {
@@ -26,21 +24,23 @@ export function storingScored(
     let found: readonly ScoredMember[] | undefined
     const all = () => (found ??= find(keys))
     return {
-      get isLong() {
+      isLong: (page: PageLimits) => {
         const hasLarge = sources.some((key) => keys.find(key)?.kind === HEADER_KIND)
-        return hasLarge && all().length > AT_ONCE_MAX
+        return hasLarge && all().length > TRANSACTION_PAGES_MAX * page.count
       },
       value: () => smallValue(all()),
-      page: (cursor: Cursor | undefined) => pageAt(cursor ?? { members: all(), from: 0 }),
+      page: (cursor: Cursor | undefined, limits: PageLimits) =>
+        pageAt(cursor ?? { members: all(), from: 0 }, limits),
     }
   }
   return { to, sources, open }
 }
 
-function pageAt({ members, from }: Cursor) {
-  const end = Math.min(members.length, from + PAGE_MEMBERS)
+/** A page ends with the member that reaches one of the limits. */
+function pageAt({ members, from }: Cursor, limits: PageLimits) {
+  const end = Math.min(members.length, from + limits.count)
   let to = from
-  for (let bytes = 0; to < end && bytes < PAGE_BYTES; to += 1) bytes += members[to]!.member.length
+  for (let bytes = 0; to < end && bytes < limits.bytes; to += 1) bytes += members[to]!.member.length
   const next = to < members.length ? { members, from: to } : undefined
   return { value: smallValue(members.slice(from, to)), next }
 }

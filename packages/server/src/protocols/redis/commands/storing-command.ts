@@ -1,5 +1,5 @@
 import { CassioError, ITEMS_COUNT_AT } from '@cassiopeia/protocol'
-import type { CollectionPage } from '../../../services/keys/collection-form'
+import type { CollectionPage, PageLimits } from '../../../services/keys/collection-form'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import type { CommandSpec } from '../command'
 import { forwarderFor } from '../forwarding'
@@ -11,14 +11,14 @@ const ID_BYTES = 16
 /** A set or sorted set that is computed from other keys. */
 export interface Computed<Cursor> {
   /** Whether computing all of it in one transaction would delay other clients. */
-  readonly isLong: boolean
+  isLong(page: PageLimits): boolean
   /**
    * @param alternative What the refusal recommends.
    * @returns all of it as a small collection; undefined if it is empty.
    * @throws CassioError CASSIO_VALUE_TOO_LARGE.
    */
   value(alternative: string): Buffer | undefined
-  page(cursor: Cursor | undefined): CollectionPage<Cursor>
+  page(cursor: Cursor | undefined, limits: PageLimits): CollectionPage<Cursor>
 }
 
 export interface StoreRequest<Cursor> {
@@ -46,7 +46,8 @@ export function storingCommand<Cursor>(
       const { keyService } = session.gateway
       const short = (keys: AtomicKeys) => {
         const computed = request.open(keys)
-        if (computed.isLong) throw new CassioError('CASSIO_VALUE_TOO_LARGE', 'it needs pages')
+        if (computed.isLong(keyService.stagedPage))
+          throw new CassioError('CASSIO_VALUE_TOO_LARGE', 'it needs pages')
         return store(keys, request.to, computed.value(alternative))
       }
       const elsewhere = forwarderFor(session, command, args)
@@ -76,7 +77,7 @@ async function inPages<Cursor>(
     {
       to,
       sources,
-      page: (keys, cursor) => open(keys).page(cursor),
+      page: (keys, cursor) => open(keys).page(cursor, keyService.stagedPage),
       store: (keys, value) => store(keys, to, value),
     },
     { newId: () => node.transport.random.bytes(ID_BYTES), isWanted: () => !session.closed },

@@ -41,8 +41,6 @@ interface Part {
   readonly next: PartCursor | undefined
 }
 
-/** A page of a result ends at one of these limits, which keep adding it to a few milliseconds. */
-const PAGE: PageLimits = Object.freeze({ count: 1_024, bytes: 512 * 1024 })
 const PAGE_PARTS_MAX = 32
 
 type AnySet = Items | MemberTable
@@ -69,13 +67,13 @@ export class CombinedSets {
   }
 
   /** Whether the sets are so large that a transaction on all members would delay other clients. */
-  get isLong(): boolean {
+  isLong(page: PageLimits): boolean {
     let [count, bytes] = [0, 0]
     for (const set of this.read) {
       count += set.count
       bytes += set instanceof Items ? set.bytes.length : set.collection.bytes
     }
-    return this.large !== undefined && (count > 2 * PAGE.count || bytes > 2 * PAGE.bytes)
+    return this.large !== undefined && (count > 2 * page.count || bytes > 2 * page.bytes)
   }
 
   /** @throws CassioError beyond the `ReadLimit`. */
@@ -94,8 +92,9 @@ export class CombinedSets {
   }
 
   /** Returns a page of the result. The pages of a union may have members in common. */
-  page(cursor: PartCursor = FIRST_PART): CollectionPage<PartCursor> {
-    return this.run(['page', cursor.set, cursor.count], () => this.pageAt(cursor))
+  page(given: PartCursor | undefined, limits: PageLimits): CollectionPage<PartCursor> {
+    const cursor = given ?? FIRST_PART
+    return this.run(['page', cursor.set, cursor.count], () => this.pageAt(cursor, limits))
   }
 
   private run<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result {
@@ -131,12 +130,12 @@ export class CombinedSets {
   }
 
   /** Gathers several parts if few of their members are in the result. */
-  private *pageAt(first: PartCursor): Steps<CollectionPage<PartCursor>> {
+  private *pageAt(first: PartCursor, limits: PageLimits): Steps<CollectionPage<PartCursor>> {
     const members = new KeySet()
     let next: PartCursor | undefined = first
     for (let [parts, bytes] = [0, 0]; next !== undefined && parts < PAGE_PARTS_MAX; parts += 1) {
-      if (members.size >= PAGE.count || bytes >= PAGE.bytes) break
-      const part: Part = yield* this.partAt(next)
+      if (members.size >= limits.count || bytes >= limits.bytes) break
+      const part: Part = yield* this.partAt(next, limits.count)
       for (const member of part.members) {
         members.add(member.toString('latin1'))
         bytes += member.length
@@ -168,15 +167,15 @@ export class CombinedSets {
     return Math.min(count, limit)
   }
 
-  private *partAt(cursor: PartCursor): Steps<Part> {
+  private *partAt(cursor: PartCursor, countMax = PAGE_ELEMENTS_MAX): Steps<Part> {
     const set = this.read[cursor.set]!
     let { count, from } = cursor
     let members: readonly Buffer[]
     if (set instanceof Items) {
       if (this.large !== undefined && count > 0) yield* pause(this.large)
-      members = set.slice(count, Math.min(set.count, count + PAGE_ELEMENTS_MAX))
+      members = set.slice(count, Math.min(set.count, count + countMax))
     } else {
-      const page = yield* set.page(from, set.count - count)
+      const page = yield* set.page(from, Math.min(set.count - count, countMax))
       if (page.length === 0) throw inconsistent()
       from = sortKeyAfter(page.at(-1)!)
       members = page.map(memberOf)
