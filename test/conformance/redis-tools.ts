@@ -67,11 +67,11 @@ export class RawRedis {
     return new RawRedis(socket)
   }
 
-  async ask(...args: readonly (string | number)[]): Promise<Answer> {
+  async ask(...args: readonly (string | number | Buffer)[]): Promise<Answer> {
     return (await this.reply(...args)).answer
   }
 
-  async reply(...args: readonly (string | number)[]): Promise<Reply> {
+  async reply(...args: readonly (string | number | Buffer)[]): Promise<Reply> {
     this.socket.write(encodeRequest(args))
     for (;;) {
       const found = this.parser.next()

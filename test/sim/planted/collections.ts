@@ -9,6 +9,7 @@ import { Header, HeaderValue } from '../../../packages/server/src/replication/he
 import { Headers } from '../../../packages/server/src/replication/headers/headers'
 import { KnownElements } from '../../../packages/server/src/replication/headers/known-elements'
 import { SoleReplica } from '../../../packages/server/src/replication/paxos/sole-replica'
+import { TransactionKeys } from '../../../packages/server/src/services/keys/transaction-keys'
 import { type PlantedBug, replace } from './planted-bug'
 
 // biome-ignore lint/suspicious/noExplicitAny: bugs reach into private members
@@ -108,6 +109,15 @@ export const COLLECTION_BUGS: readonly PlantedBug[] = [
   byTests('a slice replaces known elements that were written while it was in progress', () =>
     around(KnownElements, 'load', async (_, __, slice, keep) => keep(await slice())),
   ),
+  byTests('a lock is not renewed while slices arrive', () =>
+    around(ElementReader, 'confirm', (_, confirm, deadlineMs) => confirm(deadlineMs)),
+  ),
+  {
+    rig: 'tests',
+    name: 'a result that was built in pages is stored although its source has changed',
+    suites: ['test/sim/multi-key'],
+    plant: () => around(TransactionKeys, 'versionOf', () => ''),
+  },
   byTests('a read accepts cells that are newer than its header', () =>
     around(ElementSession, 'sourceFor', (_, sourceFor, ...given) => {
       const source = sourceFor(...given)

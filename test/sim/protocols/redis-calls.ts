@@ -11,6 +11,23 @@ export function inMulti(...commands: readonly Command[]): readonly Command[] {
   return [['MULTI'], ...commands, ['EXEC']]
 }
 
+/**
+ * Returns an EVAL that runs the commands in order, and answers with all their replies.
+ * @param how With 'call' the script fails at the first error. With 'pcall' it goes on.
+ */
+export function commandsScript(
+  how: 'call' | 'pcall',
+  commands: readonly Command[],
+  keys: readonly string[] = [],
+): Command {
+  let end = 0
+  const calls = commands.map(({ length }) => {
+    end += length
+    return `redis.${how}(unpack(ARGV, ${end - length + 1}, ${end}))`
+  })
+  return ['EVAL', `return {${calls.join(', ')}}`, keys.length, ...keys, ...commands.flat()]
+}
+
 /** Sends the steps in one write, and records each as a call. */
 export function attemptPipeline(
   scene: Scene,
