@@ -9,7 +9,7 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import { firstCellValue } from '../../replication/headers/generation'
+import { firstCellValue, type Generation } from '../../replication/headers/generation'
 import { headerOf } from '../../replication/headers/header'
 import { nameOf, type TransactionView } from '../../replication/transactions/transaction-view'
 import {
@@ -133,7 +133,7 @@ export class TransactionKeys implements AtomicKeys {
         invariant(keyspaceIdOfKey(from) === keyspaceIdOfKey(to), 'a header stays in its keyspace')
         const header = headerOf(value, from)
         this.change(to, this.values.toMoved(from, to, value, this.view.find(to).value))
-        this.setOwner(header.fields.generation.firstCellKey, to)
+        this.setOwner(header.fields.generation, to)
       } else this.update(to, () => ({ next: value, reply: undefined, ignoresQuota: true }))
       this.change(from, null)
     })
@@ -143,8 +143,13 @@ export class TransactionKeys implements AtomicKeys {
     return this.view.elements!.create(key, type)
   }
 
-  private setOwner(firstCellKey: Buffer, key: Buffer): void {
-    this.change(firstCellKey, firstCellValue(key))
+  /**
+   * A generation that is not committed yet gets its first cell later, for the key that has it then.
+   * Its id differs in each run of the transaction, so no run would ever find that cell's key read.
+   */
+  private setOwner(generation: Generation, key: Buffer): void {
+    if (this.view.elements!.hasCreated(generation)) return
+    this.change(generation.firstCellKey, firstCellValue(key))
   }
 
   private change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): void {

@@ -31,6 +31,25 @@ describe('generation sweeper', () => {
     }),
   )
 
+  test.each([1, 3])('%i nodes: one transaction fills and renames a key: its cells stay', (nodes) =>
+    withCluster(
+      { nodes, seed: 1, node: QUICK, tuning: { 'transactions.read-at-hand': false } },
+      async (cluster) => {
+        const ask = await askerOf(cluster)
+        await ask('MULTI')
+        await ask('RPUSH', 'draft', 'a', 'b')
+        await ask('RENAME', 'draft', 'list')
+        expect(await ask('EXEC')).toEqual([2, 'OK'])
+        await cluster.advance(3 * QUICK.repairIntervalMs)
+        await expectCells(cluster, 3, 0)
+        expect(await ask('LRANGE', 'list', 0, -1)).toEqual(['a', 'b'])
+        expect(counted(cluster, 'generationsEnded')).toBe(0)
+        await ask('DEL', 'list')
+        await expectCells(cluster, 0)
+      },
+    ),
+  )
+
   test('searches are rare: a DEL and an expiry are noticed within seconds', () =>
     withCluster(
       { nodes: 3, seed: 2, node: { ...QUICK, repairIntervalMs: 1e6 } },
