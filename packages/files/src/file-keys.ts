@@ -27,7 +27,7 @@ export const FILES_PREFIX: Buffer = keyOf('f')
 export const UPLOADS_PREFIX: Buffer = keyOf('u')
 /** Records of copies in a bucket, current and retired ones. */
 export const COPIES_PREFIX: Buffer = COPY_KEY_PREFIX
-/** This key exists while there may be uploads. */
+/** Nodes up to 0.4.0 look for abandoned uploads only while this key exists. */
 export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 
 /** The range of all chunks. */

@@ -161,7 +161,7 @@ export class Files {
     const file = await this.find(name)
     if (file === undefined) return undefined
     try {
-      // If the removal of the chunks is cut off, a sweep must look for its upload record.
+      // If the removal of the chunks is cut off, the sweep of an earlier node must find its record.
       if (file.record.upload.length > 0) await this.uploads.announceUploads()
       return await this.removeReference(file)
     } catch (error) {
@@ -239,14 +239,14 @@ export class Files {
 
   /**
    * Removes uploads that made no progress for a day, and completes those that have all their bytes.
-   * Any node may do this at any time. Where there are no uploads it costs a single read.
+   * Any node may do this at any time. It scans even if no upload is announced, because SDKs up to
+   * 0.3.0 delete a file without announcing the record of its chunks.
    *
    * @throws the first failure, after all uploads were handled.
    */
   async sweep(): Promise<SweepResult> {
     const { store } = this
     const announced = await store.read(HAS_UPLOADS_KEY, 'most')
-    if (announced === undefined) return { kept: 0, removed: 0 }
     const nowMs = store.wallMs()
     const failures: unknown[] = []
     let kept = 0
@@ -261,7 +261,7 @@ export class Files {
       }
     }
     if (failures.length > 0) throw failures[0]
-    const isOld = announced.length === 6 && nowMs - announced.readUIntBE(0, 6) > DAY_MS
+    const isOld = announced?.length === 6 && nowMs - announced.readUIntBE(0, 6) > DAY_MS
     if (kept + removed === 0 && isOld) await removeIf(store, HAS_UPLOADS_KEY, announced)
     return { kept, removed }
   }

@@ -226,8 +226,9 @@ export class Uploads {
   }
 
   /**
-   * Writes the key that announces uploads: without it a sweep does not look for them. A sweep
-   * deletes the key when it is a day old and there are no uploads, so one write an hour is enough.
+   * Writes the key that announces uploads: without it, nodes up to 0.4.0 do not look for them. A
+   * sweep deletes the key when it is a day old and there are no uploads, so one write an hour is
+   * enough.
    */
   async announceUploads(): Promise<void> {
     const nowMs = this.store.wallMs()
