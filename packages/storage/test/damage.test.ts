@@ -1,5 +1,5 @@
-import type { CassioError } from '@cassiopeia/protocol'
-import { PROVEN_ALONE } from '../src'
+import { type CassioError, cellKey, cellSize } from '@cassiopeia/protocol'
+import { PROVEN_ALONE, Visit } from '../src'
 import { segmentName } from '../src/file-names'
 import {
   answersOf,
@@ -127,6 +127,29 @@ describe('damage: files', () => {
         const hit = table.parts.filter(({ from, to }) => from < at + ZEROED_BYTES && at < to)
         const hides = (key: string) => hit.some((part) => part.hides(key))
         await expectQuarantined(disk, hides, [table])
+      }
+    }
+  })
+
+  test('damage: any part of a table: a scan that skips damage has all other keys', async () => {
+    const range = { partitions: Array.from({ length: 16 }, (_, i) => i), skipsDamage: true }
+    for (const table of tables) {
+      for (const { from, hides } of table.parts) {
+        const disk = world.disk.copy()
+        disk.flipBit(table.path, 8 * (from + 8))
+        const found = new Map<string, Buffer>()
+        await withStore(disk, ({ store }) =>
+          store.scanRange(range, (cell, at) => {
+            found.set(
+              `${cellKey(cell, at)}`,
+              Buffer.from(cell.subarray(at, at + cellSize(cell, at))),
+            )
+            return Visit.next
+          }),
+        )
+        for (const key of [...world.model.cells.keys()].filter((each) => !hides(each))) {
+          expect([key, found.get(key)]).toEqual([key, world.model.read(key)])
+        }
       }
     }
   })

@@ -21,6 +21,11 @@ export interface DigestPageRequest extends DigestRequest {
    * ignores all others, and hashes nothing.
    */
   readonly listedLeaves?: readonly Uint8Array[] | undefined
+  /**
+   * Whether the page covers the cells that can still be read, and names no partition as damaged.
+   * See `ScanRange`. Default false.
+   */
+  readonly skipsDamage?: boolean | undefined
   /** The page ends when it has examined this many keys, or has this many bytes. Both 1 or more. */
   readonly cellsMax: number
   readonly bytesMax: number

@@ -5,7 +5,9 @@ import { type DigestPage, type DigestPageRequest, lowestFloorMsOf } from '../dig
 import { NO_PART } from '../digest/page-builder'
 import type { DigestJob, DigestPageJob, DigestPageResult, DigestResult } from '../jobs/job'
 import type { StoreSettings } from '../options'
+import type { CellStore } from '../store'
 import { gatherMemory, type ScanMemory } from './digest-memory'
+import { salvagedPage } from './salvaged-page'
 import type { TableSet } from './versions/table-set'
 import type { LiveTable } from './versions/version'
 
@@ -23,6 +25,7 @@ export interface DigesterParts {
   /** See `CellStore`. */
   readonly settled: () => Promise<void>
   readonly scanMemory: ScanMemory
+  readonly scanRange: CellStore['scanRange']
 }
 
 type JobInputs = Pick<DigestJob, 'directory' | 'tables' | 'bytesPerSecondMax'>
@@ -101,6 +104,7 @@ export class Digester {
     checkRequest(asked, settings.partitionsMax)
     if (asked.partitions.length === 0) throw new RangeError('a page needs a partition')
     await settled()
+    if (asked.skipsDamage === true) return salvagedPage(asked, this.parts.scanRange)
     const { request, memory, lastKey } = await gatherMemory(asked, scanMemory)
     const floorMs = lowestFloorMsOf(request)
     let page: DigestPage = { parts: request.partitions.map(() => NO_PART), damaged: [], cells: 0 }

@@ -95,7 +95,9 @@ export class StoreEngine implements CellStore {
     const onSorted = () => this.memory.shareIfGrown()
     this.ranges = new RangeReader(parts, inlineReads, () => this.committer.writes, onSorted)
     const scanError = (error: unknown) => this.errorOf('the store cannot be scanned', error)
-    this.scanner = new Scanner(parts, this.checkOpen, scanError, onSorted)
+    // Scans and rewrites must find the partitions in which the memtables have their cells.
+    const byRule = { ...settings, partitionOf: parts.rule.partitionOf }
+    this.scanner = new Scanner({ ...parts, settings: byRule }, this.checkOpen, scanError, onSorted)
     this.committer = new Committer({
       settings,
       timers,
@@ -123,7 +125,7 @@ export class StoreEngine implements CellStore {
       onFailed: this.fail,
     })
     this.rewriter = new MemtableRewriter({
-      settings: { ...settings, partitionOf: parts.rule.partitionOf },
+      settings: byRule,
       timers,
       clock,
       memtables,
@@ -186,6 +188,7 @@ export class StoreEngine implements CellStore {
       flushPartitions: this.flushPartitions,
       settled: this.settled,
       scanMemory: (...args) => this.scanner.scanMemory(...args),
+      scanRange: (...args) => this.scanner.scanRange(...args),
     })
     this.dropper = new PartitionDropper({
       partitions: settings.partitionsMax,

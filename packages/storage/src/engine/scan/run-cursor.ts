@@ -41,7 +41,7 @@ const INFLATED_BYTES_PER_WORK = 256
  * 4. Seek the goal in the block.
  *
  * `skipTo`, `advance` and `load` throw CASSIO_CORRUPT with the field `table`, and the disk's own
- * errors.
+ * errors. If `isSkipped` accepts the error, the cursor continues after the damaged piece instead.
  */
 export class RunCursor implements SkippingCursor {
   ended = true
@@ -88,6 +88,7 @@ export class RunCursor implements SkippingCursor {
     private readonly cache: BlockCache,
     private readonly inlineReads: InlineReads,
     private readonly slice: TimeSlice,
+    private readonly isSkipped?: (error: unknown) => boolean,
   ) {
     this.indexes = new ScanIndex(span)
   }
@@ -156,7 +157,7 @@ export class RunCursor implements SkippingCursor {
   /** Moves to the first wanted cell. @returns false when something must be loaded first. */
   private arrive(): boolean {
     this.aheadBy = undefined
-    this.ended = !this.find()
+    this.ended = !this.findIntact()
     if (!this.ended) this.copyBlock()
     else if (this.isBorrowed) this.openedBlock = -1
     return !this.ended || this.live === undefined
@@ -181,6 +182,26 @@ export class RunCursor implements SkippingCursor {
       }
       this.live!.table.load({ onLoaded })
     })
+  }
+
+  /** Like `find`, and skips damage if the scan asks for that. */
+  private findIntact(): boolean {
+    for (;;) {
+      try {
+        return this.find()
+      } catch (error) {
+        this.skipDamage(error)
+      }
+    }
+  }
+
+  /** Moves to the block after the damage. All its cells are above the goal. @throws `error`. */
+  private skipDamage(error: unknown): void {
+    if (this.isSkipped?.(error) !== true) throw error
+    this.block = this.indexes.blockAfterDamage(this.block, this.goal, this.goalKey)
+    this.seeks = false
+    this.openedBlock = -1
+    this.isBorrowed = false
   }
 
   /** @returns whether the current cell is wanted. */
@@ -400,7 +421,12 @@ export class RunCursor implements SkippingCursor {
     const { file } = this.live!.table.source
     const at = index.offset(this.block)
     const to = this.beginChunk(index)
-    this.endChunk(at, to, await file.read(this.chunk, at))
+    const filled = await file.read(this.chunk, at)
+    try {
+      this.endChunk(at, to, filled)
+    } catch (error) {
+      this.skipDamage(error)
+    }
   }
 
   /** Takes memory for the blocks from `block` on. @returns the first block after them. */

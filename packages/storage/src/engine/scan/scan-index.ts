@@ -88,6 +88,23 @@ export class ScanIndex {
     return isFirst ? meta.sections.partitionOf(section) : this.piece.partitionOf(block)
   }
 
+  /**
+   * The first block that damage does not hide, after a method here or the reading of `block` has
+   * failed. Infinity if the table has no such block.
+   * @param block -1 if the search for the position has failed.
+   */
+  blockAfterDamage(block: number, partition: number, key: Buffer): number {
+    const { meta } = this
+    if (!(meta instanceof TopIndex)) {
+      return meta === undefined || block < 0 ? Number.POSITIVE_INFINITY : block + 1
+    }
+    const { sections } = meta
+    const section =
+      block < 0 ? Math.max(0, sections.find(partition, key, 0, key.length)) : meta.sectionOf(block)
+    if (block >= 0 && section === this.section) return block + 1
+    return section + 1 < sections.endBlock ? meta.firstBlock(section + 1) : Number.POSITIVE_INFINITY
+  }
+
   /** Whether the span has keys at or above `key` in a partition, which is not below the table's. */
   outlined(partition: number, key: Buffer): Outlined {
     const { span } = this

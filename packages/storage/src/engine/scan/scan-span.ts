@@ -12,6 +12,11 @@ export interface ScanRange {
   readonly except?: { readonly lower: Buffer; readonly upper: Buffer } | undefined
   /** Whether the scan may leave out values that are stored in value files. Default false. */
   readonly withoutValues?: boolean | undefined
+  /**
+   * Whether the scan continues after damage instead of failing. It then lacks keys, and may show
+   * versions that a lost cell has overwritten or deleted. Default false.
+   */
+  readonly skipsDamage?: boolean | undefined
 }
 
 const NO_KEY = Buffer.alloc(0)

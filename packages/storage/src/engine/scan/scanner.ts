@@ -18,6 +18,9 @@ import { ScannedCells, ScanValues } from './scan-values'
 import { TimeSlice } from './time-slice'
 
 type OnCell = (cell: Buffer, at: number, partition: number, isKept: boolean) => Visit
+type ScanOptions = Pick<ScanRange, 'afterKey' | 'withoutValues' | 'except' | 'skipsDamage'>
+/** Returns whether the scan continues after this error. */
+type IsSkipped = (error: unknown) => boolean
 
 /** The cells that a scan reads. */
 export interface ScanSource {
@@ -103,7 +106,7 @@ export class Scanner {
   private async scanSpan(
     source: ScanSource,
     span: ScanSpan,
-    { afterKey, withoutValues, except }: Pick<ScanRange, 'afterKey' | 'withoutValues' | 'except'>,
+    { afterKey, withoutValues, except, skipsDamage }: ScanOptions,
     visit: OnCell,
     keeps = false,
   ): Promise<void> {
@@ -117,15 +120,16 @@ export class Scanner {
     for (const mem of memtables) mem.retain()
     version.retain()
     const slice = new TimeSlice(this.parts.ports.timers, this.check)
+    const isSkipped = skipsDamage ? (error: unknown) => tables.quarantineThrown(error) : undefined
     let merged: SkippingMerge | undefined
     try {
       const inMemory = await this.memoryCursors(span, memtables, slice)
-      const inTables = source.withoutTables ? [] : this.runCursors(span, source, slice)
+      const inTables = source.withoutTables ? [] : this.runCursors(span, source, slice, isSkipped)
       merged = new SkippingMerge([...inMemory, ...inTables])
       const values = new ScanValues(version, tables.values, this.inlineReads, slice, keeps)
       const valuesAboveMs = withoutValues ? Number.POSITIVE_INFINITY : aboveMs
       const cells = new ScannedCells(merged, inTables, inMemory.length, values, valuesAboveMs)
-      await this.walk(span, { afterKey, except }, cells, slice, visit)
+      await this.walk(span, { afterKey, except }, cells, slice, visit, isSkipped)
     } catch (error) {
       tables.quarantineThrown(error)
       throw this.errorOf(error)
@@ -173,13 +177,14 @@ export class Scanner {
     span: ScanSpan,
     { version, aboveMs }: ScanSource,
     slice: TimeSlice,
+    isSkipped: IsSkipped | undefined,
   ): RunCursor[] {
     const { cache } = this.parts
     return version.runs
       .flatMap((run) => run.above(aboveMs) ?? [])
       .filter(({ firstPartition, lastPartition }) => span.overlaps(firstPartition, lastPartition))
       .flatMap((run) => this.prefixFilters.narrow(run, span) ?? [])
-      .map((run) => new RunCursor(run, span, cache, this.inlineReads, slice))
+      .map((run) => new RunCursor(run, span, cache, this.inlineReads, slice, isSkipped))
   }
 
   private async walk(
@@ -188,6 +193,7 @@ export class Scanner {
     cells: ScannedCells,
     slice: TimeSlice,
     visit: OnCell,
+    isSkipped: IsSkipped | undefined,
   ): Promise<void> {
     const { merged } = cells
     let isThere = merged.skipTo(span.first, startOf(span, afterKey))
@@ -203,10 +209,16 @@ export class Scanner {
         isThere = merged.skipTo(merged.partition, except.upper)
         continue
       }
-      const loading = cells.open()
-      if (loading !== undefined) {
-        await loading
-        this.check()
+      try {
+        const loading = cells.open()
+        if (loading !== undefined) {
+          await loading
+          this.check()
+        }
+      } catch (error) {
+        if (isSkipped?.(error) !== true) throw error
+        isThere = merged.advance()
+        continue
       }
       const step = visit(cells.buffer, cells.at, merged.partition, cells.isKept)
       if (step === Visit.stop) return
