@@ -75,6 +75,8 @@ export interface RepairBegun {
    * know `repair-page`.
    */
   readonly fullDue?: readonly number[]
+  /** The damaged partitions of which this node offers the cells that it can still read. */
+  readonly salvaged?: readonly number[]
 }
 
 /** Which cells a comparison includes, and which of them count as dead. */
@@ -116,6 +118,8 @@ export interface RepairPage extends RepairDigests {
   readonly afterKey?: Buffer
   /** One bit for each leaf of each partition: list the keys of these leaves, and hash nothing. */
   readonly listedLeaves?: readonly Buffer[]
+  /** Cover the cells that can still be read: see `RepairBegun.salvaged`. Only with 'partial'. */
+  readonly isSalvage?: boolean
 }
 
 export interface RepairPaged {

@@ -49,6 +49,8 @@ export const FeatureLevel = Object.freeze({
   keyspaces: 5,
   /** A cell records that a lease owns its value, and may have a precedence below its version. */
   leaseOwners: 6,
+  /** A damaged replica that is alone in its group hands over what it can read, and is rebuilt. */
+  salvage: 6,
 })
 
 /** The highest level that this release supports. */

@@ -1,6 +1,9 @@
 import {
   type ClusterMap,
+  FeatureLevel,
+  featureLevelOf,
   homeFactor,
+  invariant,
   type MapChange,
   type MoveReport,
   type ReplicaRow,
@@ -8,7 +11,16 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import { sitesOf } from '../topology/cluster-view'
 import { GoalRows } from '../topology/goal-rows'
-import { atRest, isSchemeMove, type SiteOf, withFactor } from './row-moves'
+import { type Detour, loadSchemeSteps } from './misplaced-rows'
+import {
+  atRest,
+  isAloneInGroup,
+  isSchemeMove,
+  type SiteOf,
+  withFactor,
+  withoutDatacenter,
+} from './row-moves'
+import type { SchemeRow } from './scheme-steps'
 
 /** At most this many rebuilds begin at a time. They wait while as many rows are misplaced. */
 const ROWS_MAX = 64
@@ -27,12 +39,20 @@ const ROWS_MAX = 64
  *
  * Other moves end first, because they can do without a damaged replica. A change of the scheme may
  * need just that one, so it is interrupted.
+ *
+ * A replica that is alone in its group cannot simply leave, and no move can do without it. Its row
+ * takes a **detour** instead of step 1: the usual steps of a scheme take its datacenter out of the
+ * row, and move the home if they must. Their comparisons salvage its cells (`repair/salvage.ts`).
+ * Only the leader knows of a detour. The next one turns back, until the damage is reported again.
  */
 export class DamagedReplicas {
   /**
    * By partition: the seat of the damaged replica, and the version of the row that it has reported.
    */
   private readonly reports = new Map<number, { readonly seat: number; readonly version: number }>()
+
+  /** @param detours Those of the `Rebalancer`. */
+  constructor(private readonly detours: Map<number, Detour> = new Map()) {}
 
   onReport(seat: number, { partitions, versions }: MoveReport): void {
     partitions.forEach((partition, at) => {
@@ -49,17 +69,39 @@ export class DamagedReplicas {
     for (const [partition, { seat, version }] of this.reports) {
       if (rows.length >= ROWS_MAX) break
       const present = map.rows.get(partition)
-      if (map.rows.size >= ROWS_MAX && !isSchemeMove(present?.move)) continue
+      const isAlone = present !== undefined && isAloneInGroup(present, seat, siteOf)
+      if (map.rows.size >= ROWS_MAX && !isSchemeMove(present?.move) && !isAlone) continue
       // The node reports the damage again if nothing can be done now.
       this.reports.delete(partition)
       if (map.versions[partition] !== version) continue
+      // During a detour, any other replica may have the last copy of a cell.
+      const detour = this.detours.get(partition)
+      if (present !== undefined && detour !== undefined && detour.version !== version) continue
       const goal = placed.rowOf(partition)
+      if (isAloneInGroup(present ?? goal, seat, siteOf)) {
+        const { holders } = present ?? goal
+        const isKnown = featureLevelOf(map) >= FeatureLevel.salvage
+        if (!isKnown || holders.length === 1 || !holders.every(isLive)) continue
+        this.detours.set(partition, { seat, version })
+        rows.push([partition, present ? atRest(present) : firstStep(goal, seat, siteOf)])
+        continue
+      }
       if (present !== undefined && !mayInterrupt(present, goal, seat, siteOf, isLive)) continue
       const row = withoutReplica(atRest(present ?? goal), seat, siteOf, isLive)
       if (row !== undefined) rows.push([partition, row])
     }
     return rows.length === 0 ? undefined : { epoch: map.epoch, rows }
   }
+}
+
+/** A row that has met its goal, with the first move of a detour. */
+function firstStep(row: ReplicaRow, damaged: number, siteOf: SiteOf): ReplicaRow {
+  const goal = withoutDatacenter(row, siteOf(damaged), siteOf)
+  const seats = { siteOf: (seat: number) => siteOf(seat)!, isMember: () => true }
+  const { SchemeSteps } = loadSchemeSteps()
+  const move = new SchemeSteps(row as SchemeRow, goal as SchemeRow, seats).schemeMove()
+  invariant(move !== undefined, 'a detour begins with a change of the scheme')
+  return { ...row, move }
 }
 
 /**

@@ -5,7 +5,14 @@ import {
   replicaBits,
   rowQuorum,
 } from '@cassiopeia/protocol'
-import { type MovingRow, majoritiesOf, replicasOf, type SiteOf } from './row-moves'
+import {
+  isAloneInGroup,
+  isSchemeMove,
+  type MovingRow,
+  majoritiesOf,
+  replicasOf,
+  type SiteOf,
+} from './row-moves'
 
 /** A condition on the participants of a comparison. Only `replicas` can help to meet it. */
 interface Need {
@@ -93,10 +100,15 @@ export class Handover {
   /**
    * The replicas that take part if they can: those that begin or end to count. Writes at ONE may be
    * on one of them alone, and reads at ONE may ask one of them alone.
+   *
+   * All take part if the only witness may be salvaged: any may have a write that it has lost.
    */
   get desired(): number {
     if (this.isRecovery) return this.members
     const { row, replicas, siteOf } = this
+    const alone = replicaBits(replicas, (seat) => isAloneInGroup(row, seat, siteOf))
+    const isWitnessAlone = this.changes.some(({ present }) => (present.replicas & alone) !== 0)
+    if (isWitnessAlone && isSchemeMove(row.move)) return this.members
     const sites = siteOf && { own: undefined, of: siteOf }
     const { present, next } = rowQuorum(row, replicas, ConsistencyLevel.ALL, sites)
     return present.replicas ^ next.replicas

@@ -47,7 +47,7 @@ import { checkDatacenter, parseRequest } from './plan-input'
 import { type InquiryParts, inquire } from './plan-inquiry'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalancer'
 import { VoterRecovery } from './recovery'
-import { isSchemeMove } from './row-moves'
+import { isAloneInGroup, isSchemeMove } from './row-moves'
 import { successorOf, Takeover } from './takeover'
 import { activeHolds, editHolds, type HoldEdit } from './tombstone-holds'
 
@@ -111,7 +111,7 @@ interface Passed {
  */
 export class MembersService {
   private readonly rebalancer: Rebalancer
-  private readonly damaged = new DamagedReplicas()
+  private readonly damaged: DamagedReplicas
   private isRebalancing = false
   private term = 0
   /** By seat: when the node last answered. */
@@ -134,6 +134,7 @@ export class MembersService {
   constructor(private readonly parts: MembersServiceParts) {
     const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
     this.rebalancer = new Rebalancer({ rowsMovingMax })
+    this.damaged = new DamagedReplicas(this.rebalancer.detours)
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser(parts)
     this.recovery = new VoterRecovery({ ...parts, level: this.level })
@@ -200,7 +201,9 @@ export class MembersService {
     const { view } = membership
     const own = partitions.filter((partition) => {
       const row = view?.rowOf(partition)
-      if (row === undefined || (row.move !== undefined && !isSchemeMove(row.move))) return false
+      if (row === undefined) return false
+      const isAlone = isAloneInGroup(row, view!.ownIndex, row.sites?.of)
+      if (row.move !== undefined && !isSchemeMove(row.move) && !isAlone) return false
       return row.holders.length > 1 && row.holders.includes(view!.ownIndex)
     })
     if (own.length === 0) return

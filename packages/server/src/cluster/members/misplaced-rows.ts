@@ -1,7 +1,7 @@
 import { type ClusterMap, invariant, type ReplicaRow } from '@cassiopeia/protocol'
 import { sitesOf } from '../topology/cluster-view'
 import { GoalRows, isSameGoal } from '../topology/goal-rows'
-import { differenceOf, isLost, type RowDifference } from './row-moves'
+import { differenceOf, isLost, type RowDifference, withoutDatacenter } from './row-moves'
 import type { SchemeRow, SchemeSteps, SeatFacts } from './scheme-steps'
 
 /** A row that does not match the placement. */
@@ -15,6 +15,13 @@ export interface MisplacedRow extends RowDifference {
   readonly corrected?: ReplicaRow | undefined
 }
 
+/** The way by which a row gives up a damaged replica that is alone in its group. */
+export interface Detour {
+  readonly seat: number
+  /** The last version of the row before the detour. */
+  readonly version: number
+}
+
 /** The rows of a cluster map that do not match its placement, updated from one map to the next. */
 export class MisplacedRows {
   /** By partition: rows with a move under way. */
@@ -26,6 +33,11 @@ export class MisplacedRows {
    * many holders for a move. Some are moving.
    */
   readonly mending = new Map<number, MisplacedRow>()
+  /**
+   * By partition. From the row's next change on, and until the damaged replica has left, the row's
+   * goal lacks that replica's datacenter.
+   */
+  readonly detours = new Map<number, Detour>()
   /** Rises whenever all differences are computed anew. */
   goalsSeen = 0
   /** By seat: the number of these rows that the node holds or joins. */
@@ -48,6 +60,12 @@ export class MisplacedRows {
     for (let partition = 0; partition < versions.length; partition += 1) {
       if (versions[partition]! > epoch) this.renew(map, this.goal, partition)
     }
+  }
+
+  /** Gives all rows the goal of the placement again. */
+  forgetDetours(): void {
+    if (this.detours.size > 0) this.map = undefined
+    this.detours.clear()
   }
 
   /** Whether the node holds a partition, or will by the placement. */
@@ -74,6 +92,9 @@ export class MisplacedRows {
     const isMember = map.seats.map((id) => members.has(id))
     const sites = sitesOf(map)
     this.seats = { siteOf: (seat) => sites.of(seat)!, isMember: (seat) => isMember[seat]! }
+    for (const partition of this.detours.keys()) {
+      if (!map.rows.has(partition)) this.detours.delete(partition)
+    }
     for (const partition of map.rows.keys()) this.renew(map, this.goal, partition)
   }
 
@@ -83,8 +104,14 @@ export class MisplacedRows {
     if (old !== undefined) this.count(old, -1)
     for (const rows of [moving, waiting, mending]) rows.delete(partition)
     const row = map.rows.get(partition)
+    const damaged = this.detours.get(partition)?.seat ?? -1
+    const isDetour = row?.holders.includes(damaged) === true && this.seats.isMember(damaged)
+    if (!isDetour) this.detours.delete(partition)
     if (row === undefined) return
-    const difference = this.compare(row, goal.rowOf(partition))
+    const { siteOf } = this.seats
+    const placed = goal.rowOf(partition)
+    const wanted = isDetour ? withoutDatacenter(placed, siteOf(damaged), siteOf) : placed
+    const difference = this.compare(row, wanted)
     this.count(difference, 1)
     const isResting = row.move === undefined
     const isMending = difference.isLost === true || difference.corrected !== undefined

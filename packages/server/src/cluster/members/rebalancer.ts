@@ -9,7 +9,7 @@ import {
   type ReplicaRow,
 } from '@cassiopeia/protocol'
 import { changedGroups } from './handover'
-import { loadSchemeSteps, type MisplacedRow, MisplacedRows } from './misplaced-rows'
+import { type Detour, loadSchemeSteps, type MisplacedRow, MisplacedRows } from './misplaced-rows'
 import { MoveQueues } from './move-queues'
 import { NodeLiveness, type RebalancerFacts } from './node-liveness'
 import { RackSpread } from './rack-spread'
@@ -138,9 +138,15 @@ export class Rebalancer {
     return { epoch: map.epoch, rows }
   }
 
+  /** See `MisplacedRows`. `DamagedReplicas` adds to them. */
+  get detours(): Map<number, Detour> {
+    return this.misplaced.detours
+  }
+
   /** Forgets all reports. Nodes repeat them to a new leader, and in each new term. */
   reset(): void {
     this.reports.clear()
+    this.misplaced.forgetDetours()
   }
 
   /** Whether the moving rows are too many to examine after each report, and few are reported. */

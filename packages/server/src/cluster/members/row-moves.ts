@@ -1,5 +1,6 @@
 import {
   ConsistencyLevel,
+  homeFactor,
   type ReplicaRow,
   type RowMove,
   type RowQuorum,
@@ -44,6 +45,36 @@ export type SiteOf = Sites['of']
 
 /** A row as the cluster map has it, or a node's view of it. */
 export type MovingRow = Omit<ReplicaRow, 'move'> & { readonly move?: RowMove | undefined }
+
+/** Whether a holder is the whole of its group: the home, or a datacenter that counts. */
+export function isAloneInGroup(
+  { holders, factor, scheme }: MovingRow,
+  seat: number,
+  siteOf: SiteOf | undefined,
+): boolean {
+  const share = scheme?.find(({ datacenter }) => datacenter === siteOf?.(seat))
+  if (share === undefined || !holders.includes(seat)) return false
+  return (share.isHome ? factor : share.factor) === 1
+}
+
+/**
+ * The goal without a datacenter. If that was the home, the one with most replicas takes its place.
+ * @returns `goal` itself if it has no other datacenter.
+ */
+export function withoutDatacenter(
+  goal: ReplicaRow,
+  datacenter: string | undefined,
+  siteOf: SiteOf,
+): ReplicaRow {
+  const others = goal.scheme?.filter((each) => each.datacenter !== datacenter) ?? []
+  if (others.length === 0) return goal
+  const heir = others.some(({ isHome }) => isHome)
+    ? undefined
+    : others.reduce((best, each) => (each.factor > best.factor ? each : best))
+  const scheme = others.map((each) => (each === heir ? { ...each, isHome: true } : each))
+  const holders = goal.holders.filter((seat) => siteOf(seat) !== datacenter)
+  return { holders, factor: homeFactor(scheme), scheme }
+}
 
 /** A row's holders, followed by the joining node. */
 export function replicasOf({ holders, move }: MovingRow): readonly number[] {

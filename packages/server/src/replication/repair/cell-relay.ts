@@ -30,6 +30,7 @@ import {
 import { LinkBatches } from './link-batches'
 import { RELAYS, type RelayPeer } from './relay-calls'
 import type { RepairPeer } from './repair-calls'
+import { isHeir, maySalvage } from './salvage'
 import type { Relays } from './session-plan'
 
 /** Cells are not queued for the link any longer than this. The caller asks again later. */
@@ -80,6 +81,7 @@ export class CellRelay implements RelayPeer {
     return {
       siteOf: ({ seat = view.ownIndex }) => view.datacenterOf(seat),
       isInHome: (partition, { seat = view.ownIndex }) => isInHome(view.rowOf(partition), seat),
+      isHeir: (partition, { seat = view.ownIndex }) => isHeir(view.rowOf(partition), seat),
       send: ({ seat = view.ownIndex }, targets, call) => {
         const to = targets.map((target) => target.seat ?? view.ownIndex)
         return this.peerAt(view, seat).send({ ...call, to })
@@ -125,7 +127,7 @@ export class CellRelay implements RelayPeer {
   }
 
   async send({ epoch, partition, keys, to }: RepairSend): Promise<RepairSent> {
-    const { local, decider } = this.parts
+    const { store, local, decider } = this.parts
     const view = this.parts.view()
     const row = view.rowOf(partition)
     checkTargets(view, partition, to)
@@ -138,9 +140,12 @@ export class CellRelay implements RelayPeer {
     const provenMs = local.cutoffs.provenOf(partition)
     // A key may be locked nearly all the time, and must not keep its row in the joint stage.
     const passesLocks = row.move?.stage === 'joining'
-    const checked = mustCheck(view, row, to)
-      ? await decidedCells(cells, () => provenMs, decider(), passesLocks)
-      : cells
+    const isSalvage =
+      maySalvage(view, partition) && (await store.damagedPartitions()).includes(partition)
+    const checked =
+      !isSalvage && mustCheck(view, row, to)
+        ? await decidedCells(cells, () => provenMs, decider(), passesLocks)
+        : cells
     const decided = checked.filter((cell): cell is Buffer => cell !== undefined)
     await deliver(outside, decided)
     if (!isInHome(row, view.ownIndex)) {

@@ -103,8 +103,13 @@ export class DigestReader {
     return bits
   }
 
-  private async readPage(participant: Participant, left: readonly Work[]): Promise<void> {
+  private async readPage(participant: Participant, all: readonly Work[]): Promise<void> {
     const { roster, scope, listedLeaves } = this
+    // A page salvages all its partitions, or none.
+    const isSalvage = all[0]!.salvaged === participant
+    const end = all.findIndex(({ salvaged }) => (salvaged === participant) !== isSalvage)
+    const left = end < 0 ? all : all.slice(0, end)
+    invariant(!isSalvage || scope === 'partial', 'only cells above the proof are salvaged')
     const afterKey = this.of(left[0]!, participant).until
     const { parts, until, damaged, cells } = await participant.peer.page({
       epoch: roster.plan.epoch,
@@ -112,6 +117,7 @@ export class DigestReader {
       ...roster.limits,
       provenMs: left.map(({ provenMs }) => provenMs),
       scope,
+      ...(isSalvage && { isSalvage }),
       ...(afterKey && { afterKey }),
       ...(listedLeaves && { listedLeaves: left.map((work) => listedLeaves.get(work)!) }),
     })

@@ -40,6 +40,7 @@ import {
   type RepairSummed,
   type RepairSums,
   ReplicaOutcome,
+  stampMs,
   WriteMode,
 } from '@cassiopeia/protocol'
 import {
@@ -81,6 +82,11 @@ export interface LocalRepairParts {
   readonly wallMs: () => number
   readonly monotonicMs: () => number
   readonly limits?: RepairLimits
+  /** See `salvage.ts`. Default: no partition is salvaged. */
+  readonly salvage?: {
+    isAllowed(partition: number): boolean
+    damaged(): Promise<readonly number[]>
+  }
 }
 
 /** This node's own replicas in a comparison. */
@@ -92,7 +98,7 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   async begin({ partitions, cutoffMs }: RepairBegin): Promise<RepairBegun> {
-    const { local, generation, stamper, state } = this.parts
+    const { local, generation, stamper, state, salvage } = this.parts
     const { cutoffs } = local
     if (!stamper.mayClose(cutoffMs)) {
       const message = "the comparison reaches too far ahead, or this node's clock may be wrong"
@@ -106,11 +112,15 @@ export class LocalRepairPeer implements RepairPeer {
         'the proven limit is never above the repair cutoff',
       )
     }
-    return {
+    const begun = {
       generation,
       provenMs: partitions.map((partition) => cutoffs.provenOf(partition)),
       fullDue: partitions.filter((partition) => state.isFullDue(partition)),
     }
+    const allowed = partitions.filter((partition) => salvage?.isAllowed(partition))
+    if (allowed.length === 0) return begun
+    const damaged = new Set(await salvage!.damaged())
+    return { ...begun, salvaged: allowed.filter((partition) => damaged.has(partition)) }
   }
 
   async digests(call: RepairDigests): Promise<RepairDigested> {
@@ -131,6 +141,7 @@ export class LocalRepairPeer implements RepairPeer {
       scope,
       afterKey,
       listedLeaves,
+      ...(call.isSalvage === true && { skipsDamage: true }),
       cellsMax: this.limits.pageCells,
       bytesMax: this.limits.messageBytes,
     })
@@ -187,7 +198,7 @@ export class LocalRepairPeer implements RepairPeer {
     let bytes = 0
     let looked = 0
     for (const key of keys) {
-      const cell = await this.read(partition, key)
+      const cell = await this.readOrSalvage(partition, key)
       if (cell !== undefined) {
         // A single cell may have any size.
         if (cells.length > 0 && bytes + cell.length > this.limits.messageBytes) break
@@ -201,7 +212,8 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   async apply({ partition, cells }: RepairApply): Promise<RepairApplied> {
-    const outcomes = await Promise.all(cells.map((cell) => this.write(partition, cell)))
+    const write = this.maySalvage(partition) ? this.writeIfReadable : this.write
+    const outcomes = await Promise.all(cells.map((cell) => write.call(this, partition, cell)))
     return { applied: outcomes.filter((isNewest) => isNewest).length }
   }
 
@@ -298,7 +310,7 @@ export class LocalRepairPeer implements RepairPeer {
       throw new CassioError('CASSIO_STAMP_AHEAD', message)
     }
     stamper.observe(ballot, 0)
-    const cell = await this.read(partition, key)
+    const cell = await this.readOrSalvage(partition, key)
     // Nothing is awaited from here to `add`, so no promise that is made meanwhile is missed.
     const earlier = local.promises.of(hash, key)
     const isHeld = earlier?.isLocked === true || (cell !== undefined && isLocked(cell, 0))
@@ -350,6 +362,40 @@ export class LocalRepairPeer implements RepairPeer {
       if (local.cutoffs.prove(partition, provenMs[i]!)) moved = true
     })
     if (moved) this.notifyStore()
+  }
+
+  private maySalvage(partition: number): boolean {
+    return this.parts.salvage?.isAllowed(partition) === true
+  }
+
+  /** Like `read`. A salvage gets the newest cell above the proof that damage has left. */
+  private readOrSalvage(partition: number, key: Buffer): Promise<Buffer | undefined> {
+    const read = this.read(partition, key)
+    if (!this.maySalvage(partition)) return read
+    return read.catch(async (error: unknown) => {
+      if (!isDamage(error)) throw error
+      const { store, local } = this.parts
+      const upper = Buffer.concat([key, Buffer.alloc(1)])
+      const range = { partitions: [partition], lower: key, upper, skipsDamage: true }
+      let found: Buffer | undefined
+      await store.scanRange(range, (cell, at) => {
+        const isProven = stampMs(cell, at + CELL_STAMP_AT) <= local.cutoffs.provenOf(partition)
+        if (!isProven) found = Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
+        return Visit.stop
+      })
+      return found
+    })
+  }
+
+  /** Like `write`, but a failure does not count if damage hides the key. */
+  private async writeIfReadable(partition: number, cell: Buffer): Promise<boolean> {
+    try {
+      return await this.write(partition, cell)
+    } catch (error) {
+      const isHidden = await this.read(partition, cellKey(cell, 0)).then(() => false, isDamage)
+      if (isHidden) return false
+      throw error
+    }
   }
 
   private read(partition: number, key: Buffer): Promise<Buffer | undefined> {
@@ -431,6 +477,10 @@ function outcomeOf(give: (sink: WriteSink) => ReplicaOutcome | undefined): Promi
       reject(new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do'))
     }
   })
+}
+
+function isDamage(error: unknown): boolean {
+  return error instanceof CassioError && error.code === 'CASSIO_CORRUPT'
 }
 
 function hashOf(cell: Buffer): number {

@@ -96,7 +96,7 @@ export class PagedComparison implements Comparison {
       if (verdict?.kind === 'overtaken') roster.watch.onOvertaken?.(1)
       else if (verdict?.kind === 'differs') this.onDiffered(work)
       else if (verdict?.kind === 'lost') add('lost', key, () => undefined)
-      const routes = verdict?.copies ?? []
+      const routes = (verdict?.copies ?? []).flatMap((copy) => this.withNeededTargets(work, copy))
       for (const { from, to } of sites ? fromNeighbours(routes, versions, sites) : routes) {
         add(`${from} ${to}`, key, () => ({
           from: replicas[from]!,
@@ -105,6 +105,15 @@ export class PagedComparison implements Comparison {
       }
     }
     return copies
+  }
+
+  /** A salvage copies only to heirs: see `salvage.ts`. */
+  private withNeededTargets(work: Work, copy: KeyVerdict['copies'][number]): KeyVerdict['copies'] {
+    if (work.salvaged === undefined) return [copy]
+    const { roster } = this
+    const replicas = roster.replicasOf(work)
+    const to = copy.to.filter((i) => roster.plan.relays!.isHeir(work.partition, replicas[i]!))
+    return to.length === 0 ? [] : [{ from: copy.from, to }]
   }
 
   private async perform({ work, route, keys }: Copy): Promise<void> {

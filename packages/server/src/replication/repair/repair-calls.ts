@@ -50,11 +50,12 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       timeoutMs: QUICK_MS,
       isCall: (call) => hasLimits(call) && isRising(call),
       isAnswer: (answer, { partitions }) => {
-        const { generation, provenMs, fullDue = [] } = fieldsOf<RepairBegun>(answer)
+        const { generation, provenMs, fullDue = [], salvaged = [] } = fieldsOf<RepairBegun>(answer)
         return (
           Number.isSafeInteger(generation) &&
           isNumbers(provenMs, partitions.length) &&
-          isNumbers(fullDue)
+          isNumbers(fullDue) &&
+          isNumbers(salvaged)
         )
       },
     },
@@ -167,6 +168,7 @@ function isPageCall(call: Fields): boolean {
   const { scope, cutoffMs, partitions, listedLeaves } = call
   if (!(hasLimits(call) && isMs(cutoffMs) && isRising(call) && hasProofs(call))) return false
   if (!hasCursor(call) || !['full', 'partial', 'later'].includes(scope as string)) return false
+  if (call.isSalvage !== undefined && scope !== 'partial') return false
   const isMask = (each: unknown): each is Buffer => isBytes(each, DIGEST_LEAVES / 8)
   return (
     listedLeaves === undefined ||

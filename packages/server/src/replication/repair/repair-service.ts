@@ -20,6 +20,7 @@ import { REPAIR } from './repair-calls'
 import { type RepairLimits, repairLimits } from './repair-limits'
 import { RepairSession } from './repair-session'
 import type { RepairState } from './repair-state'
+import { maySalvage } from './salvage'
 
 /**
  * The store looks for tombstones to purge once in this time, or in the interval of repair if that
@@ -94,6 +95,10 @@ export class RepairService {
       generation: identity.generation,
       wallMs: () => clock.wallMs(),
       monotonicMs: () => clock.monotonicMs(),
+      salvage: {
+        isAllowed: (partition) => this.view !== undefined && maySalvage(this.view, partition),
+        damaged: () => store.damagedPartitions(),
+      },
     })
     const own = REPAIR.current(this.own, () => this.view)
     this.ownSide = { name: settings.advertise, peer: own, sumsUp: true }

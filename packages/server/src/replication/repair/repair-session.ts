@@ -5,7 +5,7 @@ import { PagedComparison } from './paged-comparison'
 import { PairedCopy } from './paired-copy'
 import type { Participant, RepairPeer } from './repair-calls'
 import type { RepairLimits } from './repair-limits'
-import { type Comparison, Roster, type Work } from './roster'
+import { type Comparison, DAMAGED, Roster, type Work } from './roster'
 import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan'
 import { WholeComparison } from './whole-comparison'
 
@@ -167,16 +167,22 @@ export class RepairSession {
     await this.roster.askAll(works, async (participant, mine) => {
       const partitions = mine.map(({ partition }) => partition)
       const call = { epoch, partitions, cutoffMs: complete ? cutoffMs : 0 }
-      const { generation, provenMs, fullDue } = await participant.peer.begin(call)
+      const { generation, provenMs, fullDue, salvaged } = await participant.peer.begin(call)
       this.generations.set(participant, generation)
       if (fullDue !== undefined) this.paging.add(participant)
       mine.forEach((work, i) => {
         work.provenMs = Math.max(work.provenMs, provenMs[i]!)
         // Without all replicas a full comparison proves nothing, and would be due again and again.
         work.isFull ||= (complete || isMove) && fullDue?.includes(work.partition) === true
+        if (!isMove || salvaged?.includes(work.partition) !== true) return
+        if (work.salvaged !== undefined) this.roster.block(work, participant, DAMAGED)
+        work.salvaged = participant
       })
     })
-    for (const work of works) work.isFull ||= paged!.isFullDue(work.partition, work.provenMs)
+    for (const work of works) {
+      work.isFull ||= paged!.isFullDue(work.partition, work.provenMs)
+      if (work.salvaged !== undefined) work.isFull = false
+    }
     return this.roster.unblocked(works)
   }
 

@@ -14,6 +14,8 @@ export interface Work {
   /** Whether differences were copied since the partition's digests were taken. */
   isCopied: boolean
   hasDiffered: boolean
+  /** The replica that is damaged, and takes part anyway: see `salvage.ts`. */
+  salvaged?: Participant
 }
 
 /** A way to find the differences between replicas, and to remove them. */

@@ -40,6 +40,8 @@ export interface Relays {
   siteOf(participant: Participant): string | undefined
   /** Whether the replica takes part in rounds. */
   isInHome(partition: number, participant: Participant): boolean
+  /** Whether the replica is in the home, or in a datacenter that begins to count. */
+  isHeir(partition: number, participant: Participant): boolean
   send(from: Participant, to: readonly Participant[], call: RepairFetch): Promise<RepairSent>
 }
 
