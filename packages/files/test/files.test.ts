@@ -288,7 +288,7 @@ describe('files', () => {
     expect(store.pauses).toBeGreaterThan(0)
   })
 
-  test('files: abandoned uploads: removed after an idle day, and no key is left of them', async () => {
+  test('files: abandoned uploads: removed after an idle day, and no key is left', async () => {
     const store = new MemoryStore()
     const files = new Files(store)
     const left = files.writer({}, ID)

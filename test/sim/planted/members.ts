@@ -1,5 +1,6 @@
 import type { Disk } from '@cassiopeia/env'
 import { ReplicaQuorum, type RowQuorum } from '../../../packages/protocol/src'
+import { LevelRaiser } from '../../../packages/server/src/cluster/members/feature-level-raiser'
 import { RackSpread } from '../../../packages/server/src/cluster/members/rack-spread'
 import { Authority } from '../../../packages/server/src/cluster/topology/authority'
 import type { ClusterView } from '../../../packages/server/src/cluster/topology/cluster-view'
@@ -11,12 +12,15 @@ import { Coordinator } from '../../../packages/server/src/replication/coordinato
 import { Operation } from '../../../packages/server/src/replication/coordinator/operation'
 import { WriteCore } from '../../../packages/server/src/replication/coordinator/write-core'
 import { AntiEntropy } from '../../../packages/server/src/replication/repair/anti-entropy'
+import { LocalRepairPeer } from '../../../packages/server/src/replication/repair/local-repair-peer'
 import { MovedDifferences } from '../../../packages/server/src/replication/repair/moved-differences'
+import { RepairSession } from '../../../packages/server/src/replication/repair/repair-session'
 import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import type { Plan } from '../plan'
 import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
+const SALVAGE = ['packages/server/test/replication/repair/salvage']
 const DELETES = ['packages/server/test/replication/streaming/deletes']
 
 /** The gate looks for some of these bugs, and large plans take half a minute. */
@@ -217,6 +221,52 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
           function (this: RepairState, partition: number, repairCutoffMs: number) {
             join.call(this, partition, repairCutoffMs)
             this.cutoffs.prove(partition, repairCutoffMs)
+          },
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'a salvage leaves out the keys that a damaged table may have overwritten',
+    suites: SALVAGE,
+    tests: 'outside the home',
+    plant: () =>
+      replace(
+        LocalRepairPeer,
+        'readOrSalvage',
+        () =>
+          function (this: { read(...args: unknown[]): Promise<unknown> }, ...args: unknown[]) {
+            return this.read(...args).catch(() => undefined)
+          },
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'a salvage compares proven cells too',
+    suites: SALVAGE,
+    tests: 'outside the home',
+    plant: () =>
+      replace(
+        RepairSession,
+        'copyByPages',
+        (copy) =>
+          function (this: RepairSession, works: { isFull: boolean }[]) {
+            for (const work of works) work.isFull = true
+            return copy.call(this, works)
+          },
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'members store a level before all have looked for reserved keys',
+    suites: ['packages/server/test/node/reserved-keys'],
+    tests: 'hold the level back',
+    plant: () =>
+      replace(
+        LevelRaiser,
+        'checkAll',
+        () =>
+          function (this: { askAll(request: unknown): void }, request: unknown) {
+            this.askAll(request)
           },
       ),
   },

@@ -78,6 +78,7 @@ export type ControlMethod =
   | 'members'
   | 'join'
   | 'feature-level'
+  | 'feature-level-check'
   | 'datacenters'
   | 'states'
   | 'move-report'

@@ -14,6 +14,7 @@ export type ProblemKind =
   | 'files'
   | 'backup-late'
   | 'restoring'
+  | 'reserved-keys'
 
 /** A problem that an operator should fix, as one node sees it. */
 export interface Problem {

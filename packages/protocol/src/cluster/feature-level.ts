@@ -80,13 +80,14 @@ export interface LevelBlocker {
   readonly address: string
   /**
    * 'down': it does not answer, so it cannot confirm the level. 'limited': it runs an earlier
-   * version, or has a lower `featureLevelMax`.
+   * version, or has a lower `featureLevelMax`. 'keys': it holds keys that the level reserves.
    */
-  readonly reason: 'down' | 'limited'
+  readonly reason: 'down' | 'limited' | 'keys'
 }
 
 /** Says why a member holds a level back, as a part of a sentence. */
 export function describeBlocker({ address, reason }: LevelBlocker): string {
+  if (reason === 'keys') return `${address} holds keys with a reserved prefix`
   return reason === 'down'
     ? `${address} does not answer`
     : `${address} runs an earlier version or has --feature-level-max`

@@ -24,6 +24,7 @@ import type { GenerationService } from '../services/collections/generation-servi
 import type { FileSweeper } from '../services/files/file-sweeper'
 import type { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import type { LeaseLoader } from '../services/leases/lease-loader'
+import type { LeftoverWatch } from '../services/leftovers/leftover-watch'
 import type { NodeReports } from '../services/reports/node-reports'
 import { loadRejoin, type NodeParts } from './node-parts'
 import type { NodeServices } from './node-services'
@@ -252,6 +253,7 @@ interface RegularWorkParts {
   readonly members: MembersService
   readonly reports: NodeReports
   readonly files: FileSweeper
+  readonly leftovers: LeftoverWatch
   readonly bucket: BucketLoader
   readonly generations: GenerationService
   readonly keyspaces: KeyspaceLoader
@@ -279,6 +281,7 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     every(1_000, 500, () => parts.leases.tick()),
     every(1_000, 500, () => parts.generations.tick(time.nowMs)),
     every(1_000, 500, () => parts.bucket.tick(time.nowMs)),
+    every(1_000, 500, () => parts.leftovers.tick(time.nowMs)),
     // The sweeper removes something at most once an hour.
     every(60_000, 1_000, () => files.tick(time.nowMs)),
   ]

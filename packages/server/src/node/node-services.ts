@@ -42,6 +42,7 @@ import { NodeContext } from '../services/keys/node-context'
 import { RequestBudget } from '../services/keys/request-budget'
 import { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { LeaseLoader } from '../services/leases/lease-loader'
+import { LeftoverWatch } from '../services/leftovers/leftover-watch'
 import { NodeReports } from '../services/reports/node-reports'
 import type { SqlService } from '../services/sql/sql-service'
 import { NodeCalls } from './node-calls'
@@ -82,6 +83,7 @@ interface KeyServices {
   readonly access: AccessControl
   readonly context: NodeContext
   readonly files: FileSweeper
+  readonly leftovers: LeftoverWatch
   readonly bucket: BucketLoader
   readonly generations: GenerationService
   readonly keyspaces: KeyspaceLoader
@@ -210,6 +212,7 @@ function connectCluster(
     move: () => all().members.watch.progress,
     leases: () => all().leases.counts,
     bucket: () => all().bucket,
+    leftovers: () => all().leftovers.findings(),
     keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? '',
     keyspaces: () => all().keyspaces.service?.status(),
     quotas: () => all().access.quotas.usage(),
@@ -219,6 +222,7 @@ function connectCluster(
       return clients.size + redis.sessions.size + http.clients
     },
   })
+  membership.features.withLeftovers = () => reports.withLeftovers()
   const regular = new SharedTimer(timers, () => time.refresh())
   const gossipService = new GossipService({
     core: gossip,
@@ -236,6 +240,7 @@ function connectCluster(
     calls,
     store,
     damage,
+    requireNoLeftovers: () => all().leftovers.requireNone(),
     loads,
     keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),
     disk,
@@ -255,7 +260,7 @@ function connectCluster(
 
 function connectKeyServices(
   { parts, transport, owner }: Wiring,
-  { coordinator, membership, members, loads, reports }: Replication & Cluster,
+  { coordinator, repair, membership, members, loads, reports }: Replication & Cluster,
 ): KeyServices {
   const { settings, store, stamper, counters, serial, transactions, calls, audit, ports } = parts
   const { clock, usage } = ports
@@ -319,6 +324,14 @@ function connectKeyServices(
     warn: (message: string, fields: object) => repeatedLines.warn(message, { ...fields }),
   }
   const files = new FileSweeper(filesOwner, parts.time.nowMs)
+  const leftovers = new LeftoverWatch(
+    {
+      ...{ settings, store, calls, repair, keyService, view },
+      reserved: parts.local.reserved!,
+      wallMs: () => clock.wallMs(),
+    },
+    parts.time.nowMs,
+  )
   const bucket = new BucketLoader({ node: context, membership, loads, ports })
   const { nodeId } = parts.identity
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
@@ -336,6 +349,7 @@ function connectKeyServices(
     access,
     context,
     files,
+    leftovers,
     bucket,
     generations,
     keyspaces,

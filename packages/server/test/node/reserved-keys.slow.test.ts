@@ -15,8 +15,11 @@ import {
 import { Visit } from '@cassiopeia/storage'
 import { takeCut } from '../../../backup/src'
 import type { SimulatedCluster } from '../../src'
+import { LevelRaiser } from '../../src/cluster/members/feature-level-raiser'
+import { renamedKey } from '../../src/services/leftovers/rename-leftover'
 import { PartitionCells, unstampedCell } from '../replication/coordinator/partition-cells'
-import { collect, connectClient, withCluster } from './support'
+import { insideOf, storeOf } from '../replication/streaming/contents'
+import { collect, connectClient, failure, withCluster } from './support'
 
 /** Releases hash every key, also those that now name a keyspace or a partition. */
 
@@ -32,13 +35,18 @@ const HASHED = KEYS.map((key) => [partitionOf(hashOf(key), BITS)])
 const HELD = { partitionBits: BITS, repairLagMs: 100, featureLevelMax: 0 }
 const LATEST = { featureLevelMax: FEATURE_LEVEL_MAX }
 
-/** Puts the keys into the commit log of the first node, as a release does. */
-async function writeAsRelease(cluster: SimulatedCluster): Promise<void> {
-  const { store, stamper, ports } = cluster.node(0).coordinator.shared
+/** Puts the first keys into the commit log of a node, as a release does. Null deletes a key. */
+async function writeAsRelease(
+  cluster: SimulatedCluster,
+  index = 0,
+  values: readonly (string | null)[] = KEYS.map(() => 'value'),
+): Promise<void> {
+  const { store, stamper, ports } = cluster.node(index).coordinator.shared
   const sink = { onWritten: () => {}, onWriteFailed: () => {} }
   await cluster.advance(2_000)
-  KEYS.forEach((key, i) => {
-    const cell = unstampedCell(key, 'value')
+  values.forEach((value, i) => {
+    const key = KEYS[i]!
+    const cell = unstampedCell(key, value)
     expect(stamper.stamp(cell, CELL_STAMP_AT, ports.clock.wallMs())).toBe(true)
     store.write(cell, 0, HASHED[i]![0]!, hashOf(key), sink, 0)
   })
@@ -59,10 +67,17 @@ async function partitionsAt(cluster: SimulatedCluster, index: number): Promise<n
   return found
 }
 
-async function raiseLevel(cluster: SimulatedCluster): Promise<void> {
+async function upgrade(cluster: SimulatedCluster): Promise<void> {
   for (const index of cluster.contactPoints.keys())
     await cluster.run(cluster.restart(index, LATEST))
   await cluster.advance(10_000)
+}
+
+/** Raises the level as 0.4.0 does, which looks for no keys. */
+async function raiseLevel(cluster: SimulatedCluster): Promise<void> {
+  const check = jest.spyOn(LevelRaiser.prototype, 'check').mockResolvedValue(null)
+  await upgrade(cluster)
+  check.mockRestore()
   expect(cluster.node(0).featureLevel).toBe(FEATURE_LEVEL_MAX)
 }
 
@@ -128,5 +143,100 @@ test('reserved keys: a write through a release: is not stored in the partition i
     const { local } = node.coordinator.shared
     const outcome = local.write(WriteMode.write, cell, 0, 7, hashOf(KEYS[1]!), sink, 0)
     expect(outcome).toBe(ReplicaOutcome.invalid)
+  })
+})
+
+const RENAMING = { ...LATEST, renameReservedKeys: true }
+const VALUE = Buffer.from('value')
+
+function problemsOf(cluster: SimulatedCluster, index: number) {
+  const { problems = [] } = insideOf(cluster, index).services.reports.status()
+  return problems.filter(({ kind }) => kind === 'reserved-keys')
+}
+
+test('reserved keys: an upgrade: they hold the level back until they are renamed', async () => {
+  const node = { ...HELD, antiEntropy: false }
+  await withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
+    await writeAsRelease(cluster)
+    await upgrade(cluster)
+    // No member has stored a level, so each can go back.
+    expect([0, 1, 2].map((index) => storeOf(cluster, index).featureLevel)).toEqual([0, 0, 0])
+    const [address] = cluster.contactPoints
+    expect(problemsOf(cluster, 1)).toMatchObject([
+      {
+        node: address,
+        message: expect.stringMatching(/3 keys .* \\xff\\x00cassiopeia-k.*old$/),
+        advice: expect.stringContaining('--rename-reserved-keys'),
+      },
+    ])
+    const client = await connectClient(cluster)
+    expect(await cluster.run(failure(client.keyspaces.create('first')))).toMatchObject({
+      code: 'CASSIO_REFUSED',
+      message: expect.stringContaining(`${address} holds keys with a reserved prefix`),
+    })
+
+    const [taken, ...free] = KEYS.map(renamedKey) as [Buffer, Buffer, Buffer]
+    await cluster.run(client.set(taken, 'another'))
+    await cluster.run(cluster.restart(0, RENAMING))
+    await cluster.advance(15_000)
+    for (const key of free) expect(await cluster.run(client.get(key))).toEqual(VALUE)
+    expect(await cluster.run(client.get(taken))).toBe('another')
+    expect(problemsOf(cluster, 1)[0]!.advice).toMatch(/its new name has another value$/)
+    expect(cluster.node(1).featureLevel).toBe(0)
+
+    await cluster.run(client.del(taken))
+    await cluster.advance(15_000)
+    expect(await cluster.run(client.get(taken))).toEqual(VALUE)
+    expect(problemsOf(cluster, 1)).toEqual([])
+    expect(cluster.node(1).featureLevel).toBe(FEATURE_LEVEL_MAX)
+    await cluster.run(client.disconnect())
+  })
+})
+
+test('reserved keys: a replica has a newer cell: it is renamed, or stays deleted', async () => {
+  const node = { ...HELD, antiEntropy: false }
+  await withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
+    await writeAsRelease(cluster)
+    await writeAsRelease(cluster, 2, ['newer', null])
+    await upgrade(cluster)
+    cluster.kill(2)
+    await cluster.run(cluster.restart(0, RENAMING))
+    await cluster.advance(15_000)
+    const client = await connectClient(cluster)
+    const getAll = () => cluster.run(Promise.all(KEYS.map((key) => client.get(renamedKey(key)))))
+    expect(await getAll()).toEqual([undefined, undefined, undefined])
+    await cluster.run(cluster.restart(2, LATEST))
+    await cluster.advance(25_000)
+    expect(await getAll()).toEqual([Buffer.from('newer'), undefined, VALUE])
+    expect(cluster.node(1).featureLevel).toBe(FEATURE_LEVEL_MAX)
+    await cluster.run(client.disconnect())
+  })
+})
+
+test('reserved keys: 0.4.0 has raised the level: they alone are reported and renamed', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: HELD }, async (cluster) => {
+    await writeAsRelease(cluster)
+    await raiseLevel(cluster)
+    const client = await connectClient(cluster)
+    await cluster.run(client.keyspaces.create('first'))
+    // This key has the same bytes as the first leftover.
+    await cluster.run(client.keyspace('first').set('old', 'of the keyspace'))
+    // The search skips this element, and must still find the leftover that follows it.
+    const [partition] = HASHED[2] as [number]
+    const element = new PartitionCells(partition, BITS).cell(cluster.node(0), 'element', 'value')
+    const sink = { onWritten: () => {}, onWriteFailed: () => {} }
+    storeOf(cluster, 0).write(element, 0, partition, hashOf(cellKey(element, 0)), sink, 0)
+    await cluster.run(cluster.restart(0, LATEST))
+    await cluster.advance(62_000)
+    expect(problemsOf(cluster, 0)[0]!.message).toMatch(/^it holds 3 keys/)
+
+    await cluster.run(cluster.restart(0, RENAMING))
+    await cluster.advance(25_000)
+    expect(problemsOf(cluster, 0)).toEqual([])
+    const keys = await cluster.run(collect(client.keys({ keyEncoding: 'buffer' })))
+    expect(keys.sort(Buffer.compare)).toEqual(KEYS.map(renamedKey).sort(Buffer.compare))
+    await cluster.run(storeOf(cluster, 0).compact())
+    expect(await cluster.run(client.keyspace('first').get('old'))).toBe('of the keyspace')
+    await cluster.run(client.disconnect())
   })
 })

@@ -50,6 +50,11 @@ export interface NodeOptions {
    * node. Data that may be the only copy is kept, and the start fails. Needs `join`. Default false.
    */
   readonly rejoin?: boolean | undefined
+  /**
+   * Renames the keys with a reserved prefix that versions up to 0.3.0 have stored on this node:
+   * their second byte becomes 01. Default false.
+   */
+  readonly renameReservedKeys?: boolean | undefined
   /** Founds a cluster with this node alone, which others can join. Default false. */
   readonly found?: boolean | undefined
   /**
@@ -357,6 +362,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     type: 'flag',
     default: false,
     doc: 'After this node was drained or removed: delete its data, and join as a new node.',
+  },
+  renameReservedKeys: {
+    type: 'flag',
+    default: false,
+    doc: 'Rename the keys that the problem reserved-keys names: their second byte becomes 01.',
   },
   foundImmediately: {
     type: 'flag',

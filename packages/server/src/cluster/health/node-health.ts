@@ -34,6 +34,7 @@ export interface HealthParts {
   readonly move: () => MoveProgress | null
   /** This node's problems with a bucket for files. */
   readonly bucket: () => { findings(nowMs: number): readonly Finding[] }
+  readonly leftovers: () => readonly Finding[]
   readonly tls?: Pick<NodeTls, 'chain' | 'authorities' | 'failure' | 'hasFiles'> | undefined
 }
 
@@ -72,7 +73,8 @@ export class NodeHealth {
     const isRequired = view?.map.access?.tls === 'required'
     const ofTls = findTlsProblems(address, this.parts.tls, isRequired, stamper.reading.wallMs)
     const ofNode = findOwnProblems({ address, store: store.stats(), clock })
-    this.own.update([...ofNode, ...ofTls, ...this.parts.bucket().findings(nowMs)], nowMs)
+    const ofKeys = [...this.parts.bucket().findings(nowMs), ...this.parts.leftovers()]
+    this.own.update([...ofNode, ...ofTls, ...ofKeys], nowMs)
     if (view === undefined) return
     const members = view.everyone.map((seat) => {
       const peer = view.peers[seat]

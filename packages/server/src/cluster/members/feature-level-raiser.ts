@@ -9,7 +9,7 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../topology/cluster-view'
-import { LevelCore, type LevelRequest } from '../topology/feature-level-core'
+import { LevelCore, type LevelRequest, reservesKeys } from '../topology/feature-level-core'
 import type { Membership } from '../topology/membership'
 import { PeerInterface } from '../topology/peer-interface'
 
@@ -17,6 +17,8 @@ import { PeerInterface } from '../topology/peer-interface'
 export interface LevelPeer {
   /** Writes the level into the manifest. @returns the level that the manifest has then. */
   store(call: { readonly level: number }): Promise<number>
+  /** @throws CassioError CASSIO_REFUSED if the member's keys keep it from storing the level. */
+  check(call: { readonly level: number }): Promise<null>
 }
 
 /** A member writes and syncs one small file, perhaps after another change of its manifest. */
@@ -29,6 +31,11 @@ export const LEVEL_PEERS = new PeerInterface<LevelPeer>({
     isCall: ({ level }) => isFeatureLevel(level),
     isAnswer: isFeatureLevel,
   },
+  check: {
+    method: 'feature-level-check',
+    timeoutMs: TIMEOUT_MS,
+    isCall: ({ level }) => isFeatureLevel(level),
+  },
 })
 
 export interface LevelRaiserParts {
@@ -36,9 +43,16 @@ export interface LevelRaiserParts {
   readonly calls: PeerCalls
   readonly store: Pick<CellStore, 'featureLevel'>
   readonly logger: Logger
+  /** @throws CassioError CASSIO_REFUSED if this node holds keys with a reserved prefix. */
+  readonly requireNoLeftovers: () => Promise<void>
 }
 
-/** Carries out the steps of `LevelCore`, as the leader of the voters and as a member. */
+/**
+ * Carries out the steps of `LevelCore`, as the leader of the voters and as a member.
+ *
+ * Before a level that reserves keys, all members check that they hold none. That is a round of its
+ * own: a member that has stored the level could not go back to the release that reads these keys.
+ */
 export class LevelRaiser implements LevelPeer {
   private readonly core = new LevelCore()
   /** By member: why it has not confirmed. Attempts are repeated, but a reason is logged once. */
@@ -50,12 +64,23 @@ export class LevelRaiser implements LevelPeer {
   tick(): void {
     const { changes, features } = this.parts.membership
     const request = this.core.begin(changes.authority.map!, features.announced)
-    if (request !== undefined) this.askAll(request)
+    if (request === undefined) return
+    const level = featureLevelOf(changes.authority.map)
+    if (reservesKeys(level, request.level)) void this.checkAll(request)
+    else this.askAll(request)
   }
 
   async store({ level }: { readonly level: number }): Promise<number> {
+    // A leader of 0.4.0 has not asked before.
+    if (reservesKeys(this.parts.store.featureLevel, level)) await this.check({ level })
     await this.parts.membership.storeLevel(level)
     return this.parts.store.featureLevel
+  }
+
+  async check({ level }: { readonly level: number }): Promise<null> {
+    const { store, requireNoLeftovers } = this.parts
+    if (reservesKeys(store.featureLevel, level)) await requireNoLeftovers()
+    return null
   }
 
   /**
@@ -77,9 +102,27 @@ export class LevelRaiser implements LevelPeer {
       await Promise.all(live.map((id) => this.ask(id, level)))
       return level
     } catch (error) {
-      if ((error as CassioError).code === 'CASSIO_DISK_FULL') return known
+      const { code } = error as CassioError
+      if (code === 'CASSIO_DISK_FULL' || code === 'CASSIO_REFUSED') return known
       throw error
     }
+  }
+
+  private async checkAll(request: LevelRequest): Promise<void> {
+    const { level, members } = request
+    const check = async (id: string): Promise<boolean> => {
+      try {
+        await this.memberWith(id).check({ level })
+      } catch (error) {
+        // Nodes of 0.4.0 do not know the call.
+        if ((error as CassioError).code === 'CASSIO_INVALID') return true
+        this.onFailed(id, level, error as Error)
+        return false
+      }
+      return true
+    }
+    if ((await Promise.all(members.map(check))).every(Boolean)) this.askAll(request)
+    else for (const id of members) this.core.onAnswer(id, undefined)
   }
 
   private askAll({ level, members }: LevelRequest): void {
@@ -92,13 +135,17 @@ export class LevelRaiser implements LevelPeer {
   }
 
   private async ask(id: string, level: number): Promise<number> {
+    return this.memberWith(id).store({ level })
+  }
+
+  private memberWith(id: string): LevelPeer {
     const { membership, calls } = this.parts
     const { map, ownIndex } = membership.view!
-    if (id === map.seats[ownIndex]) return this.store({ level })
+    if (id === map.seats[ownIndex]) return this
     const peer = membership.peerOf(id)
     // Another node at the member's address must not confirm in its place.
     if (peer?.nodeId !== id) throw new CassioError('CASSIO_CONNECTION', 'not connected')
-    return LEVEL_PEERS.remote(calls, peer).store({ level })
+    return LEVEL_PEERS.remote(calls, peer)
   }
 
   private async propose(change: MapChange): Promise<void> {

@@ -32,7 +32,7 @@ import type { DamageWatch } from './damaged-replicas'
 import { DamagedReplicas } from './damaged-replicas'
 import { DatacenterSurvey } from './datacenter-survey'
 import { NO_BACKUPS, withBackupReport, withRestoreReport } from './edit-backups'
-import { LevelRaiser } from './feature-level-raiser'
+import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
 import { joinedMap } from './join'
 import {
   BAD_REPORT,
@@ -82,6 +82,7 @@ export interface MembersServiceParts {
   readonly calls: PeerCalls
   readonly store: CellStore
   readonly damage: DamageWatch
+  readonly requireNoLeftovers: LevelRaiserParts['requireNoLeftovers']
   readonly loads: MemberLoads
   readonly keyspaceSizes: InquiryParts['keyspaceSizes']
   readonly disk: Disk

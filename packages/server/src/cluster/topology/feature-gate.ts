@@ -7,7 +7,7 @@ import {
   type LevelBlocker,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from './cluster-view'
-import { type Announced, blockersOf } from './feature-level-core'
+import { type Announced, blockersOf, reservesKeys } from './feature-level-core'
 
 /**
  * Decides whether a feature may be used. A feature that a node of an earlier release could misread
@@ -21,6 +21,9 @@ import { type Announced, blockersOf } from './feature-level-core'
  * any map has it.
  */
 export class FeatureGate {
+  /** Returns the addresses of the members that report keys with a reserved prefix. */
+  withLeftovers: () => readonly string[] = () => []
+
   /** @param ownMax The level that this node announces. */
   constructor(
     private readonly membership: { readonly view: ClusterView | undefined },
@@ -54,9 +57,10 @@ export class FeatureGate {
       'CASSIO_REFUSED',
       `${needs}: ${blockers.map(describeBlocker).join(', ')}`,
       {
-        advice:
-          'Run this version on all members, without --feature-level-max. Remove those that are ' +
-          'lost: cassio members --remove ADDRESS',
+        advice: blockers.every(({ reason }) => reason === 'keys')
+          ? 'Restart these members with --rename-reserved-keys. cassio status names the keys.'
+          : 'Run this version on all members, without --feature-level-max. Remove those that are ' +
+            'lost: cassio members --remove ADDRESS',
       },
     )
   }
@@ -67,7 +71,13 @@ export class FeatureGate {
    */
   blockers(level: number = this.highestKnown()): LevelBlocker[] {
     const map = this.membership.view?.map
-    return map === undefined ? [] : blockersOf(map, level, this.announced)
+    if (map === undefined) return []
+    const blockers = blockersOf(map, level, this.announced)
+    // The level rises in one step to the highest that all members announce, or not at all.
+    const next = Math.min(...map.members.map(({ id }) => this.announced(id) ?? level))
+    if (this.has(level) || !reservesKeys(this.level, Math.max(level, next))) return blockers
+    const holding = this.withLeftovers().map((address) => ({ address, reason: 'keys' }) as const)
+    return [...blockers, ...holding]
   }
 
   /** The level that a member announces; undefined unless it is live. */

@@ -1,5 +1,6 @@
 import {
   type ClusterMap,
+  FeatureLevel,
   featureLevelOf,
   invariant,
   type LevelBlocker,
@@ -72,6 +73,11 @@ interface Attempt {
   readonly level: number
   readonly waiting: Set<string>
   hasFailed: boolean
+}
+
+/** Whether a rise between these levels reserves keys that releases up to 0.3.0 have stored. */
+export function reservesKeys(from: number, to: number): boolean {
+  return from < FeatureLevel.keyspaces && to >= FeatureLevel.colocatedKeys && from < to
 }
 
 /** The members that keep a map from reaching a level; none if it has the level. */

@@ -15,6 +15,7 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
  * name a keyspace or a partition. Such a **leftover** stays in its hashed partition. Repair and
  * moves copy it; scans, watches and backups leave it out. The store's look-ups rely on a key having
  * one partition, so a read of exactly this key, in a keyspace with its id, may still find it.
+ * `services/leftovers` reports such keys, holds the feature level back for them, and renames them.
  *
  * Only tables store partitions. The store's `PartitionRule` covers the leftovers in a release's
  * log, and a later copy is flushed before it is acknowledged.
@@ -34,6 +35,9 @@ export function isLeftover(cell: Buffer, at: number, partition: number, bits: nu
 
 /** Keeps leftovers in their partitions when cells enter a replica. */
 export class ReservedKeys {
+  /** How many leftovers, or their tombstones, were written. */
+  arrivals = 0
+
   constructor(
     private readonly store: Pick<CellStore, 'featureLevel' | 'flush'>,
     private readonly partitionBits: number,
@@ -49,8 +53,13 @@ export class ReservedKeys {
     )
   }
 
+  /** Below the level of colocated keys, one is a leftover even in the partition that it names. */
   isLeftover(cell: Buffer, at: number, partition: number): boolean {
-    return isLeftover(cell, at, partition, this.partitionBits)
+    const from = at + CELL_HEADER_BYTES
+    if (cell[from] !== RESERVED_BYTE) return false
+    if (isLeftover(cell, at, partition, this.partitionBits)) return true
+    const isEarly = this.store.featureLevel < FeatureLevel.colocatedKeys
+    return isEarly && isColocatedKey(cell, from, from + cellKeyLength(cell, at))
   }
 
   /** Returns a sink that calls `sink` once the written cell is in a table. */
@@ -59,7 +68,10 @@ export class ReservedKeys {
       onWritten: (token, newest, at) => {
         const copy = newest && Buffer.from(newest.subarray(at, at + cellSize(newest, at)))
         this.store.flush().then(
-          () => sink.onWritten(token, copy, 0),
+          () => {
+            this.arrivals += 1
+            sink.onWritten(token, copy, 0)
+          },
           (error: CassioError) => sink.onWriteFailed(token, error),
         )
       },

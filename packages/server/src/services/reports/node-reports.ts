@@ -68,6 +68,7 @@ export interface ReportParts {
     load(): FilesLoad | undefined
     findings(nowMs: number): readonly Finding[]
   }
+  readonly leftovers: () => readonly Finding[]
   readonly keyspaceBytes: () => KeyspaceBytes
   readonly keyspaces: () => readonly KeyspaceInfo[] | undefined
   readonly quotas: () => readonly QuotaUsage[]
@@ -149,6 +150,12 @@ export class NodeReports {
    */
   noteJoin(address: string, reason: string | undefined): void {
     this.health.noteJoin(address, reason, this.parts.time.nowMs)
+  }
+
+  /** The addresses of the members that report keys with a reserved prefix. */
+  withLeftovers(): string[] {
+    const problems = this.health.problems(this.parts.time.nowMs)
+    return problems.filter(({ kind }) => kind === 'reserved-keys').map(({ node }) => node)
   }
 
   /** The status with the current loads and problems of all live members. */

@@ -73,6 +73,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'page-by-key': 'peer',
   vote: 'peer',
   'feature-level': 'peer',
+  'feature-level-check': 'peer',
   datacenters: 'peer',
   states: 'peer',
   'move-report': 'peer',

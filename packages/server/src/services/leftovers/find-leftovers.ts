@@ -1,0 +1,70 @@
+import {
+  afterPrefix,
+  COLOCATED_KEY_PREFIX,
+  cellKey,
+  colocatedKey,
+  isColocatedKey,
+  isExpired,
+  isTombstone,
+  KEYSPACE_KEY_PREFIX,
+  keyBeginsWith,
+  spanOf,
+  tokenOfPartition,
+} from '@cassiopeia/protocol'
+import { type CellStore, Visit } from '@cassiopeia/storage'
+import type { ReservedKeys } from '../../replication/replica/reserved-keys'
+
+/** A search ends at this many keys, which bounds its memory. The next one finds further keys. */
+export const LEFTOVERS_MAX = 1_000
+
+const NO_REST = Buffer.alloc(0)
+/** All elements of the collections in keyspace 0 begin with these bytes, and then a token. */
+const ELEMENTS = colocatedKey(0, NO_REST).subarray(0, -4)
+
+/** A key with a reserved prefix, and the partition to which a release has hashed it. */
+export interface Leftover {
+  readonly key: Buffer
+  readonly partition: number
+}
+
+export interface LeftoverSource {
+  readonly store: Pick<CellStore, 'scanRange'>
+  readonly reserved: Pick<ReservedKeys, 'isLeftover'>
+  readonly partitionBits: number
+}
+
+/**
+ * Finds the leftovers that have a value in this node's store. The elements of a partition lie next
+ * to each other, and are skipped by a seek. Damage is skipped too: a rebuild brings its keys back.
+ */
+export async function findLeftovers(
+  { store, reserved, partitionBits }: LeftoverSource,
+  wallMs: number,
+): Promise<Leftover[]> {
+  const found: Leftover[] = []
+  const withElements: number[] = []
+  const visit = (cell: Buffer, at: number, partition: number): Visit => {
+    if (found.length === LEFTOVERS_MAX) return Visit.stop
+    if (reserved.isLeftover(cell, at, partition)) {
+      const isLive = !isTombstone(cell, at) && !isExpired(cell, at, wallMs)
+      if (isLive) found.push({ key: Buffer.from(cellKey(cell, at)), partition })
+      return Visit.next
+    }
+    const isElement = keyBeginsWith(cell, at, ELEMENTS) && isColocatedKey(cellKey(cell, at))
+    if (!isElement) return Visit.next
+    withElements.push(partition)
+    return Visit.nextPartition
+  }
+  const scan = (partitions: readonly number[], prefix: Buffer, from = prefix) => {
+    const span = spanOf({ prefix, from })
+    return store.scanRange({ ...span, partitions, withoutValues: true, skipsDamage: true }, visit)
+  }
+  const all = Array.from({ length: 2 ** partitionBits }, (_, partition) => partition)
+  await scan(all, KEYSPACE_KEY_PREFIX)
+  await scan(all, COLOCATED_KEY_PREFIX)
+  for (const partition of withElements.splice(0)) {
+    const lastToken = tokenOfPartition(partition, partitionBits) + 2 ** (32 - partitionBits) - 1
+    await scan([partition], COLOCATED_KEY_PREFIX, afterPrefix(colocatedKey(lastToken, NO_REST)))
+  }
+  return found
+}

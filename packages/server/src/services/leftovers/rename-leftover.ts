@@ -1,0 +1,128 @@
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  CellFlag,
+  cellBytes,
+  cellExpiryMs,
+  cellFlags,
+  cellKind,
+  cellValue,
+  type PageParams,
+  reconcile,
+  STAMP_BYTES,
+  STAMP_MS_MAX,
+  type StoredValue,
+  unpackCells,
+  ValueKind,
+  writeCell,
+} from '@cassiopeia/protocol'
+import type { CellStore } from '@cassiopeia/storage'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { parsePageAnswer } from '../../replication/coordinator/scan-messages'
+import type { RepairService } from '../../replication/repair/repair-service'
+import { readPage } from '../../replication/replica/page-reader'
+import type { KeyService } from '../keys/key-service'
+import type { Leftover } from './find-leftovers'
+
+const TIMEOUT_MS = 10_000
+const NO_VALUE = Buffer.alloc(0)
+/** A replica refuses a restored cell if its proof is higher. No proof forbids a tombstone. */
+const ANY_PROOF_MS = STAMP_MS_MAX - 1
+
+export interface RenameParts {
+  readonly store: CellStore
+  readonly calls: PeerCalls
+  readonly repair: Pick<RepairService, 'participant'>
+  readonly keyService: Pick<KeyService, 'transact'>
+}
+
+/** The new name of a leftover. It has the same length, so it is never too long. */
+export function renamedKey(key: Buffer): Buffer {
+  const renamed = Buffer.from(key)
+  renamed[1] = 1
+  return renamed
+}
+
+/**
+ * Moves the value of a leftover to its new name. No coordinator reaches the leftover's partition
+ * by its key, so this uses the calls of moves and of repair:
+ *
+ * 1. It reads the leftover from all holders, and takes the newest cell.
+ * 2. It stores the value under the new name, unless that has one.
+ * 3. It gives each holder a tombstone with the stamp of that cell. A new stamp would also delete
+ *    the key that these bytes now name in a keyspace, because look-ups know only keys.
+ *
+ * Each step can be repeated. This node deletes its copy last, so it tries again after a failure.
+ *
+ * @throws CassioError CASSIO_REFUSED if the new name has another value; the errors of the steps.
+ */
+export async function renameLeftover(
+  parts: RenameParts,
+  view: ClusterView,
+  leftover: Leftover,
+  wallMs: number,
+): Promise<void> {
+  const { key, partition } = leftover
+  const { holders, move } = view.rowOf(partition)
+  if (move !== undefined || !holders.includes(view.ownIndex)) {
+    throw new CassioError('CASSIO_UNAVAILABLE', 'the partition of the key is moving')
+  }
+  const held = await Promise.all(holders.map((seat) => readFrom(parts, view, seat, leftover)))
+  const [newest] = held.flat().sort((a, b) => reconcile(b, 0, a, 0))
+  if (newest === undefined) return
+  const value = valueIn(newest, wallMs)
+  if (value !== undefined) await storeIfAbsent(parts, renamedKey(key), value)
+  const tombstone = Buffer.alloc(cellBytes(key.length, 0))
+  writeCell(tombstone, 0, key, NO_VALUE, CellFlag.tombstone, ValueKind.bytes)
+  newest.copy(tombstone, CELL_STAMP_AT, CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
+  const call = { epoch: view.map.epoch, partition, provenMs: ANY_PROOF_MS, cells: [tombstone] }
+  for (const seat of [...holders.filter((each) => each !== view.ownIndex), view.ownIndex]) {
+    await parts.repair.participant(view, seat).peer.restore(call)
+  }
+}
+
+/** A holder's cell of the leftover, if any. Unlike a look-up, a page keeps to its partition. */
+async function readFrom(
+  { store, calls }: RenameParts,
+  view: ClusterView,
+  seat: number,
+  { key, partition }: Leftover,
+): Promise<Buffer[]> {
+  const request: PageParams = {
+    epoch: view.map.epoch,
+    partitions: [partition],
+    from: key,
+    to: Buffer.concat([key, Buffer.alloc(1)]),
+    limit: 1,
+    keysOnly: false,
+    packed: true,
+    withHidden: true,
+  }
+  const page =
+    seat === view.ownIndex
+      ? await readPage(store, request)
+      : parsePageAnswer(await calls.call(view.peers[seat], 'page', request, TIMEOUT_MS), request)
+  return unpackCells(page.cells)
+}
+
+/** A cell with a transaction's lock has its value too, and its expiry without the flag. */
+function valueIn(cell: Buffer, wallMs: number): StoredValue | undefined {
+  const expiryMs = cellExpiryMs(cell, 0)
+  const isAbsent = (cellFlags(cell, 0) & (CellFlag.tombstone | CellFlag.absent)) !== 0
+  if (isAbsent || (expiryMs !== 0 && expiryMs <= wallMs)) return undefined
+  return { kind: cellKind(cell, 0), bytes: cellValue(cell, 0), expiryMs }
+}
+
+async function storeIfAbsent(parts: RenameParts, key: Buffer, value: StoredValue): Promise<void> {
+  const isStored = await parts.keyService.transact(
+    (keys) =>
+      keys.update(key, (found) =>
+        found === undefined
+          ? { next: value, reply: true }
+          : { reply: found.kind === value.kind && found.bytes.equals(value.bytes) },
+      ),
+    [key],
+  )
+  if (!isStored) throw new CassioError('CASSIO_REFUSED', 'its new name has another value')
+}
