@@ -14,7 +14,7 @@ function viewsOf(collection: Map<string, unknown> | Set<string>): unknown[] {
   return [collection.size, has, visited, ...lists.map((each) => [...each])]
 }
 
-testSeeds('key map and set: random changes: they equal the plain ones', 3, (seed) => {
+testSeeds('key map and set: random changes: they equal the plain ones', 3, async (seed) => {
   const random = new SeededRandom(seed)
   const [map, plainMap] = [new KeyMap([[KEYS[3]!, -1]]), new Map([[KEYS[3]!, -1]])]
   const [set, plainSet] = [new KeySet([KEYS[3]!]), new Set([KEYS[3]!])]

@@ -20,7 +20,7 @@ const EXAMPLES = byTier(
 const node = { partitionBits: 10 }
 
 /** Returns the places that gave a long text to a plain collection during `work`. */
-async function placesDuring(work: () => Promise<void>): Promise<string[]> {
+async function placesDuring(work: () => Promise<unknown>): Promise<string[]> {
   const places = new Set<string>()
   const methods = [
     [Map.prototype, 'set'],

@@ -92,7 +92,14 @@ export function forward(
   const { valueBytesMax } = gateway.node.settings
   const origin: Origin = { maxValueBytes: valueBytesMax, ...(channels && { channels }) }
   const { forwarded } = gateway.node.coordinator.shared.keyspaces
-  const withoutLogin: ForwardedCommands = { commands, watched, isTransaction, version, origin, ...forwarded }
+  const withoutLogin: ForwardedCommands = {
+    commands,
+    watched,
+    isTransaction,
+    version,
+    origin,
+    ...forwarded,
+  }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
   return gateway.others
     .askMeetingNode('resp', params, { keys, keyspaceId: keyspace?.id, level, deadlineMs }, bytes)
