@@ -303,10 +303,12 @@ describe.each([
   test.each<readonly [number, string]>([
     [1, 'gap'],
     // Below feature level 2, nothing shows that the factor was not lower in between.
-    ...('isPrefix' in terms ? [[SAFE_FACTOR, 'missed'] as const] : deepOnly([3, 'gap'] as const)),
+    ...('isPrefix' in terms
+      ? [[SAFE_FACTOR, 'missed'] as const]
+      : deepOnly([3, 'gap missed'] as const)),
   ])(
-    `${name}: one of %d replicas leaves after a cursor: the event is '%s'`,
-    async (factor, event) => {
+    `${name}: one of %d replicas leaves after a cursor: the events are '%s'`,
+    async (factor, events) => {
       const body = async (scene: Scene) => {
         await scene.cluster.advance(2_100)
         scene.stop()
@@ -319,7 +321,7 @@ describe.each([
         scene.stop()
         await scene.watch(0, next)
       }
-      expect(await play(factor, body, terms)).toEqual([event])
+      expect(await play(factor, body, terms)).toEqual(events.split(' '))
     },
   )
 })
