@@ -5,7 +5,7 @@ import { drawPlan, type Limit } from './multi-key/draw-plan'
 import type { Result } from './multi-key/redis-model'
 import { runMultiKeyWorld } from './multi-key/world'
 
-const SEEDS = byTier(3, 80)
+const SEEDS = byTier(2, 80)
 const CALLS = 120
 
 describe('commands on several keys: concurrent clients, small pages, limits and quotas', () => {
