@@ -6,7 +6,7 @@ import { WireClient } from '../node/wire-client'
 import { type Internal, partsOf } from '../replication/transactions/internals'
 import { createKeyspaces } from './keyspace-support'
 import { Caller } from './redis/permissions/support'
-import { RespClient } from './redis/resp-client'
+import { encodeRequest, RespClient } from './redis/resp-client'
 
 const REFUSED = expect.stringContaining('CASSIO_NO_KEYSPACE')
 const OPTIONS = { seed: 1, node: { partitionBits: 10 } }
@@ -80,6 +80,31 @@ describe('renamed keyspace', () => {
 
       await byName.expect(['SELECT shop', 'OK'], ['GET k', null], ['SET k new', 'OK'])
       await byNumber.expect(['SELECT 1', 'OK'], ['GET k', 'old'], ['APPEND k er', 5])
+    })
+  })
+
+  test.each([
+    ['the rest of a chain', 'GETEX', 'GETDEL'],
+    ['postponed reads', 'GET', 'GET'],
+  ])('renamed keyspace: %s of a client that does not read: refused', async (_, name, last) => {
+    const node = { ...OPTIONS.node, outputPauseBytes: 100_000 }
+    await withCluster({ ...OPTIONS, nodes: 1, node }, async (cluster) => {
+      await createKeyspaces(cluster, 'shop')
+      const slow = await select(cluster, 'shop')
+      const value = 'v'.repeat(100_000)
+      await slow.ask(['SET', 'k', value])
+      slow.client.pause()
+      const requests = [...Array<string>(50).fill(name), last].map((each) => [each, 'k'])
+      slow.client.write(Buffer.concat(requests.map(encodeRequest)))
+      await cluster.advance(100)
+      await replaceShop(cluster)
+      const archive = await select(cluster, 'archive')
+      await archive.expect(['SET k archived', 'OK'])
+      slow.client.resume()
+      const answers = await cluster.run(Promise.all(requests.map(() => slow.client.next())))
+      const others = answers.map(String).filter((text) => text !== value)
+      expect([...new Set(others)]).toEqual([REFUSED])
+      await archive.expect(['GET k', 'archived'])
     })
   })
 

@@ -96,7 +96,18 @@ export class ChangeChains {
     const { order, answers } = this.session.writer
     if (cut.length === 0 || answers.mustDrain) return
     const next = cut.findIndex(({ links }) => links[0]!.number === order.head)
-    if (next >= 0) this.run(cut.splice(next, 1)[0]!)
+    if (next >= 0) this.resume(cut.splice(next, 1)[0]!)
+  }
+
+  /** The rest of a chain has waited for its client, so its keyspace is checked again. */
+  private resume(chain: Chain): void {
+    try {
+      this.session.keyspace.check()
+    } catch (error) {
+      this.answer(chain, new Array(chain.links.length).fill(error))
+      return
+    }
+    this.run(chain)
   }
 
   private mayJoin({ key, bytes }: Chain, { name, update }: CommandSpec): boolean {

@@ -1,5 +1,6 @@
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
+  type CassioError,
   CELL_HEADER_BYTES,
   type ConsistencyCode,
   expireCell,
@@ -11,6 +12,7 @@ import {
   writeCellParts,
 } from '@cassiopeia/protocol'
 import type { Requester } from '../../replication/coordinator/operation'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { type BudgetWaiter, OVERHEAD_BYTES } from '../../services/keys/request-budget'
 import type { AnswerBudget } from './answer-budget'
 import { gravestOf, partlyDone } from './key-batch'
@@ -135,14 +137,21 @@ export class KeyRequests {
   /**
    * Reads the values again for which there was not enough memory, in the order of the requests,
    * until there is none left.
+   * @param keyspace That of the connection. It may have been dropped while the reads waited.
    */
-  readPostponed(level: ConsistencyCode, answers: AnswerBudget): void {
+  readPostponed(level: ConsistencyCode, answers: AnswerBudget, keyspace: ClientKeyspace): void {
     const { node, deadlineMs } = this.gateway
     const { reads, shared } = node.coordinator
     for (;;) {
       const { head } = this.order
       const key = answers.takePostponed()
       if (key === undefined) return
+      try {
+        keyspace.check()
+      } catch (error) {
+        this.requester.onFailed(head, error as CassioError)
+        continue
+      }
       const hash = keyHash(key, 0, key.length)
       const partition = partitionOfKeyAt(key, 0, key.length, hash, shared.view!.table.partitionBits)
       reads.get(this.requester, head, level, deadlineMs, key, 0, key.length, partition, hash)

@@ -298,7 +298,7 @@ export class RespSession
     const { keys, chains } = this.dispatcher
     const { answers } = this.writer
     this.isServing = true
-    if (answers.isBehind) keys.readPostponed(this.level, answers)
+    if (answers.isBehind) keys.readPostponed(this.level, answers, this.keyspace)
     const mayRead = this.serveRequests()
     keys.readGathered(this.level)
     chains.start()
