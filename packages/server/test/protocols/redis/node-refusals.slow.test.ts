@@ -56,7 +56,8 @@ describe('refusals: above a quota', () => {
   test("a command's own error: the other commands take effect, and a script can catch it", () =>
     withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
       const ask = await aboveQuota(cluster, [])
-      const failing = ['LPUSH bob x', 'INCRBY bob x', ['EVAL', "error('no')", 0]]
+      const tooLong = `SETRANGE bob ${2 ** 29} x`
+      const failing = ['LPUSH bob x', 'INCRBY bob x', tooLong, ['EVAL', "error('no')", 0]]
       const errors = failing.map(() => expect.any(Error))
       expect(await exec(ask, ...failing, 'DECR ann')).toEqual([...errors, 99])
       const script = "redis.pcall('LPUSH', 'bob', 'x') return redis.call('DECR', 'ann')"

@@ -10,6 +10,9 @@ import { NodeRefusal, type Reply } from '../protocol/reply'
 
 const INTEGER_MAX = 2n ** 63n - 1n
 const INTEGER_MIN = -(2n ** 63n)
+/** Redis refuses a longer string too, so that error is the command's own. */
+const REDIS_TEXT_BYTES_MAX = 512 * 1024 * 1024
+const TOO_LONG = 'string exceeds maximum allowed size (proto-max-bulk-len)'
 
 /** Commands that change an existing text or number. */
 export const ATOMIC_COMMANDS: readonly CommandSpec[] = [
@@ -139,9 +142,8 @@ function setRange(offset: Buffer, value: Buffer, valueBytesMax: number): KeyOper
   const from = Number(parseInteger(offset))
   if (from < 0) throw refusal('offset is out of range')
   const change = changingText((before) => {
-    if (from + value.length > valueBytesMax) {
-      throw new NodeRefusal('ERR string exceeds maximum allowed size (proto-max-bulk-len)')
-    }
+    if (from + value.length > REDIS_TEXT_BYTES_MAX) throw refusal(TOO_LONG)
+    if (from + value.length > valueBytesMax) throw new NodeRefusal(`ERR ${TOO_LONG}`)
     const bytes = Buffer.alloc(Math.max(before.length, from + value.length))
     before.copy(bytes)
     value.copy(bytes, from)
