@@ -115,6 +115,15 @@ describe('stamps in a batch: a transaction follows a change of its key', () => {
       expect(await ask('LRANGE', 'all', 0, -1)).toEqual(['old', 'added 0'])
     }))
 
+  test('OBJECT IDLETIME in MULTI and in a script: waits for the stamp, and does not fail', () =>
+    withNodes(1, async (cluster, ask) => {
+      addBeforeEach(cluster, 'rpush')
+      for (const words of [['MULTI'], ['OBJECT', 'IDLETIME', 'all']]) await ask(...words)
+      expect(await ask('EXEC')).toEqual([0])
+      const script = "return redis.pcall('OBJECT', 'IDLETIME', KEYS[1])"
+      expect(await ask('EVAL', script, 1, 'all')).toBe(0)
+    }))
+
   test('EXEC after WATCH: fails in the same batch', () =>
     withNodes(1, async (cluster, ask) => {
       for (const words of [['WATCH', 'all'], ['MULTI'], ['DEL', 'all']]) await ask(...words)
