@@ -117,7 +117,7 @@ export class LeaseGuard {
     const unlessLeased = sessionsOf(await this.recentLists(), key)
     if (!this.hasOwners) {
       if (unlessLeased.length === 0) return { isLeased: false, isMissing: false }
-      const isThere = await this.client.has(key, this.target.request)
+      const isThere = await this.hasValue(key)
       return { isLeased: isThere, isMissing: !isThere }
     }
     await this.syncDatacenters(key)
@@ -136,8 +136,15 @@ export class LeaseGuard {
    * it brings the writes of other datacenters there, and the home's decisions to them.
    */
   private async syncDatacenters(key: Buffer): Promise<void> {
-    const { request } = this.target
-    if (request.consistency === 'EACH_QUORUM') await this.client.has(key, request)
+    if (this.target.request.consistency === 'EACH_QUORUM') await this.hasValue(key)
+  }
+
+  /** A collection that has lost elements cannot be read, but a restore must be able to mend it. */
+  private hasValue(key: Buffer): Promise<boolean> {
+    return this.client.has(key, this.target.request).catch((error: CassioError) => {
+      if (error.code !== 'CASSIO_CORRUPT') throw error
+      return true
+    })
   }
 
   private get hasOwners(): boolean {

@@ -1,5 +1,5 @@
 import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
-import { COLOCATED_KEY_PREFIX } from '@cassiopeia/protocol'
+import { COLOCATED_KEY_PREFIX, ConsistencyLevel, cellKey } from '@cassiopeia/protocol'
 import { storedList } from '@cassiopeia/server'
 import type { SavedPoint } from '../../src'
 import { dataType, inSmallPages, prove, Site } from './world'
@@ -69,5 +69,39 @@ test('restore: a collection was damaged when it was saved: it is named, and the 
   await site.run(client.set('later', 1))
   const { changes } = await site.restore({ alter: withoutElements })
   expect(changes.leftOut.collections).toEqual([{ keyspace: 'default', key: 'list' }])
+  expect(await site.contents()).toEqual(expected)
+})
+
+test('restore: a collection has lost elements in two datacenters: it is mended', async () => {
+  const datacenters = { east: 1, west: 1 }
+  await using site = await Site.start(4, { datacenters, node: { smallCollectionBytesMax: 0 } })
+  const { client } = site
+  await site.run(async () => {
+    const staged = client.stage('list')
+    const page = dataType(storedList([Buffer.alloc(50_000), Buffer.alloc(50_000)]))
+    for (let pages = 0; pages < 4; pages += 1) await staged.append(page)
+    await staged.commit()
+  })
+  await site.backUp()
+  const expected = await site.contents()
+  const elements: Buffer[] = []
+  const alter = (point: SavedPoint): SavedPoint => ({
+    ...point,
+    async *cells(options) {
+      for await (const page of inSmallPages(point).cells(options)) {
+        const key = Buffer.from(cellKey(page.cells, 0))
+        if (key.includes(COLOCATED_KEY_PREFIX) && page.cells.length > 50_000) elements.push(key)
+        yield page
+      }
+    },
+  })
+  await site.restore({ alter, isDryRun: true })
+  const { keyService } = site.cluster.node(0).context
+  for (const key of elements) await site.run(keyService.write(key, null, ConsistencyLevel.ALL))
+  // Running nodes still have the elements in memory.
+  for (const i of [0, 1]) await site.run(site.cluster.restart(i))
+  await site.cluster.advance(10_000)
+  await expect(site.run(client.has('list'))).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+  await site.restore()
   expect(await site.contents()).toEqual(expected)
 })
