@@ -105,6 +105,16 @@ test('busy replicas: in another datacenter that the level needs: the write is do
   expect(error).toBeUndefined()
 })
 
+test('busy replicas: the first SET of a pipeline is sent again: the second one wins', async () => {
+  cluster = await startCluster({ simulated: true, nodes: 1 })
+  const client = await RespClient.dial(cluster)
+  await cluster.run(client.ask('SET', 'k', 'old'))
+  refuse([0], 1)
+  const answers = [client.ask('SET', 'k', 'a'), client.ask('SET', 'k', 'b'), client.ask('GET', 'k')]
+  expect(await cluster.run(Promise.all(answers))).toEqual(['OK', 'OK', 'b'])
+  expect(await copiesOf(cluster, 'k')).toEqual(['b'])
+})
+
 interface Case {
   readonly others: 'GETSETs' | 'writes of the SDK'
   readonly nodes: number
