@@ -138,7 +138,8 @@ export class FeedScope {
   private get departed(): number {
     const { view } = this.replicas!
     const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
-    return view.map.removed.length - new Set(needed).size
+    // A cursor may name a member of a newer map, which looks like one that has left.
+    return Math.max(0, view.map.removed.length - new Set(needed).size)
   }
 
   /**

@@ -159,6 +159,20 @@ describe('watch: maps since a cursor', () => {
     expect([next.hasLostQuorum(0), next.hasLostQuorum(1)]).toEqual([false, true])
   })
 
+  test('one key: it names a member that this node does not know yet: the next cursor is valid', () => {
+    const maps = new Maps([0, 1, 2])
+    const { map } = maps
+    const newcomer = { ...map.members[0]!, id: 'f0f0f0f0f0', address: 'f:1' }
+    maps.change({ members: [...map.members, newcomer] })
+    maps.move([0, 1, 5])
+    const first = cursorOf(maps.follow(KEY))
+    maps.map = map
+    const { membership } = maps.follow(KEY, FORGOTTEN, first)
+    const nodes = new Map([[newcomer.id, { journal: '12345678', number: 1 }]])
+    const second = encodeCursor({ sinceMs: 0, nodes, scope: 'key', membership }, true)
+    expect(decodeCursor(second)).toMatchObject({ nodes, membership: { departed: 0 } })
+  })
+
   test.each([1, 2])('level %d: it is from a map that only lost voters had: a gap', (level) => {
     const maps = new Maps([0, 1, 2], level)
     const common = maps.map
