@@ -49,7 +49,11 @@ export function feedReads(level: WatchLevel, parts: FeedReadsParts): FeedReads {
 }
 
 /** Returns a key's newest cell, also if it is a tombstone; one without a stamp if it has none. */
-function readVersion(parts: FeedReadsParts, key: Buffer, level: ConsistencyCode): Promise<Buffer> {
+export function readVersion(
+  parts: Pick<FeedReadsParts, 'reads' | 'time' | 'view'>,
+  key: Buffer,
+  level: ConsistencyCode,
+): Promise<Buffer> {
   const hash = keyHash(key, 0, key.length)
   const partition = partitionOfKeyAt(key, 0, key.length, hash, parts.view().table.partitionBits)
   const deadlineMs = parts.time.refresh() + READ_MS

@@ -1,5 +1,15 @@
 import { forEachLimited, within } from '@cassiopeia/env'
-import { CassioError, ConsistencyLevel, type SqlTerms } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  ConsistencyLevel,
+  cellKey,
+  compareStamps,
+  KeySet,
+  type SqlTerms,
+  unpackCells,
+} from '@cassiopeia/protocol'
+import { readVersion } from '../../replication/watch/feed-reads'
 import type { NodeContext } from '../keys/node-context'
 import { HomeChanges } from './home-changes'
 import type { NodeView, SqlRequest } from './node-view'
@@ -14,7 +24,8 @@ import { SCHEMA_KEY } from './sql-access'
  *    in this datacenter. Then the view reads them, because a watch does not report an old change
  *    that a round has written again.
  * 3. If its token lists no keys, all keys are fetched of which the home has a version that the view
- *    lacks (`home-changes`).
+ *    lacks (`home-changes`). A view forgets deleted rows, so it lacks all old tombstones. A version
+ *    that this datacenter has already is therefore not read in the home.
  *
  * So the write is in this datacenter's replicas, and later queries see it too: without `after`,
  * during a cut, and in a new view.
@@ -94,14 +105,40 @@ export class AwaitedWrites {
   private async fetchLacking(cells: Buffer): Promise<void> {
     const nextDeadlineMs = () => this.node.transport.time.refresh() + STEP_MS
     const { lacking } = await this.askView('lacking', { cells }, nextDeadlineMs())
-    await this.fetch(lacking!, nextDeadlineMs)
+    const names = new KeySet(lacking!.map((key) => key.toString('latin1')))
+    const remote: Buffer[] = []
+    await forEachLimited(unpackCells(cells).values(), READS_IN_FLIGHT_MAX, async (cell) => {
+      const key = cellKey(cell, 0)
+      if (names.has(key.toString('latin1')) && !(await this.isStoredHere(cell))) remote.push(key)
+    })
+    await this.fetch(lacking!, nextDeadlineMs, remote)
   }
 
-  /** @param nextDeadlineMs Returns the deadline of a step that begins now. */
-  private async fetch(keys: readonly Buffer[], nextDeadlineMs: () => number): Promise<void> {
+  /** Whether a read in this datacenter returns this version or a later one. Never rejects. */
+  private async isStoredHere(cell: Buffer): Promise<boolean> {
+    const { node } = this
+    const { reads } = node.coordinator
+    const parts = { reads, time: node.transport.time, view: () => node.view }
+    try {
+      const local = await readVersion(parts, cellKey(cell, 0), ConsistencyLevel.LOCAL_QUORUM)
+      return compareStamps(local, CELL_STAMP_AT, cell, CELL_STAMP_AT) >= 0
+    } catch {
+      return false
+    }
+  }
+
+  /**
+   * @param nextDeadlineMs Returns the deadline of a step that begins now.
+   * @param remote Those of the keys that must be read in the home.
+   */
+  private async fetch(
+    keys: readonly Buffer[],
+    nextDeadlineMs: () => number,
+    remote = keys,
+  ): Promise<void> {
     if (keys.length === 0) return
     const { keyService } = this.node
-    const [error] = await forEachLimited(keys.values(), READS_IN_FLIGHT_MAX, (key) =>
+    const [error] = await forEachLimited(remote.values(), READS_IN_FLIGHT_MAX, (key) =>
       keyService.perform(key, { do: 'get' }, nextDeadlineMs(), ConsistencyLevel.LOCAL_QUORUM),
     )
     if (error !== undefined) failWithoutHome(error)

@@ -1,6 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import type { SimulatedCluster } from '../../../src'
 import { CellSpreader } from '../../../src/replication/paxos/cell-spreader'
+import { Home } from '../../../src/replication/paxos/home'
 import { AntiEntropy } from '../../../src/replication/repair/anti-entropy'
 import { failure, withCluster } from '../../node/support'
 import { partsOf } from '../../replication/transactions/internals'
@@ -119,6 +120,20 @@ test('sql: a large delete is awaited, and its rows arrive afterwards: they stay 
     spread(inserted)
     await cluster.advance(3_000)
     expect(await count()).toBe(0)
+  }))
+
+test('sql: a large write is awaited: old deletes that have arrived are not fetched again', () =>
+  withLateCells(async ({ cluster, count, write, held, spread }) => {
+    for (const sql of [tenRows(0), tenRows(10), 'DELETE FROM items']) await write(sql)
+    await cluster.advance(100)
+    spread(held.length)
+    // By then the marks of the deleted rows have expired, and the view has forgotten them.
+    await cluster.advance(125_000)
+    const seen = await write(tenRows(20))
+    const sent = jest.spyOn(Home.prototype, 'send')
+    expect(await count(seen)).toBe(10)
+    // The rows and the schema.
+    expect(sent.mock.calls.length).toBe(11)
   }))
 
 test('sql: a round has written an old row again, which no watch reports: `after` finds it', () =>
