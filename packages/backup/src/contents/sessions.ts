@@ -1,4 +1,4 @@
-import { type CassioError, cellValue, inKeyspace, LEASE_KEY_PREFIX } from '@cassiopeia/protocol'
+import { type CassioError, cellValue, inKeyspace, KeySet, LEASE_KEY_PREFIX } from '@cassiopeia/protocol'
 import type { CellSource } from '../cells/cell-source'
 import { loadDecoders } from '../cells/decoders'
 import type { LockResolver } from '../cells/lock-resolver'
@@ -15,7 +15,7 @@ export function addSessions(sessions: Sessions, record: Buffer): void {
     const { leaseRecord, leaseKeys } = loadDecoders()
     for (const session of leaseRecord(record)) {
       // Two leases that were taken in the same millisecond may have the same fence.
-      const keys = sessions.get(session.fence) ?? new Set()
+      const keys = sessions.get(session.fence) ?? new KeySet()
       for (const key of leaseKeys(session)) keys.add(key.toString('latin1'))
       sessions.set(session.fence, keys)
     }

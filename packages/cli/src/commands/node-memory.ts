@@ -11,13 +11,17 @@ import type { Node } from '@cassiopeia/server'
 import type { Io } from '../process/io'
 import { splitList } from './node-flags'
 
-type Total = Pick<Node['context']['settings']['memory'], 'totalBytes' | 'source'>
+export type Total = Pick<Node['context']['settings']['memory'], 'totalBytes' | 'source'>
 type Flags = Readonly<Record<string, string | undefined>>
 
 /** With a lower total, there is no space for the garbage that V8 and glibc would keep. */
 const TIGHT_BYTES = 2 ** 30
 /** glibc's own first threshold. */
-export const MMAP_THRESHOLD = Object.freeze({ MALLOC_MMAP_THRESHOLD_: '131072' })
+export const MMAP_THRESHOLD = Object.freeze({
+  MALLOC_MMAP_THRESHOLD_: '131072',
+  // glibc may remove its variable for a program with privileges, which must not restart for ever.
+  CASSIO_HAS_THRESHOLD: '1',
+})
 
 export function tuneMemory(total: Total): void {
   collectWhenIdle()
@@ -34,7 +38,8 @@ export function needsMmapThreshold(total: Total, environment: Io['environment'])
 /** Whether this process must start again with `MMAP_THRESHOLD`. Warns if it should, and cannot. */
 export function mustRestart(total: Total, flags: Flags, io: Io, logger: Logger): boolean {
   if (!needsMmapThreshold(total, io.environment) || !usesGlibc()) return false
-  if (new NodeUsage().memoryLimit().isDedicated && canReadAgain(flags)) return true
+  const isFirst = io.environment.CASSIO_HAS_THRESHOLD === undefined
+  if (isFirst && new NodeUsage().memoryLimit().isDedicated && canReadAgain(flags)) return true
   logger.warn('with less than 1 GiB, overload with large values can exceed the memory', {
     advice: 'Give the node 1 GiB, or set MALLOC_MMAP_THRESHOLD_=131072 in its environment.',
   })

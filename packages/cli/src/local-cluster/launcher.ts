@@ -1,10 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { NodeUsage } from '@cassiopeia/env'
 import { CassioError, type NodeCause } from '@cassiopeia/protocol'
-import { MMAP_THRESHOLD, needsMmapThreshold } from '../commands/node-memory'
+import { MMAP_THRESHOLD, needsMmapThreshold, type Total } from '../commands/node-memory'
 import { renderLogLine } from '../output/log-line'
 import { plainStyle } from '../output/style'
-import { formatDuration } from '../output/units'
+import { formatDuration, parseBytes } from '../output/units'
 import { logTail } from './log-tail'
 import { type ClusterPlan, nodeArguments, nodeEnvironment } from './node-arguments'
 import { type Formed, type NodeExit, NodeProcess } from './node-process'
@@ -55,10 +55,8 @@ export async function launch(
     // The nodes divide the machine's memory, unless the user says how many there are.
     const environment = nodeEnvironment(options.environment)
     environment.CASSIO_NODES_ON_MACHINE ||= String(plan.ports.length)
-    // Nodes in a small container would otherwise start again for this, each as a second process.
-    const { bytes, source } = new NodeUsage().memoryLimit()
-    const totalBytes = bytes / Number(environment.CASSIO_NODES_ON_MACHINE)
-    if (needsMmapThreshold({ totalBytes, source }, environment)) {
+    // A small node would otherwise start again for this, as a child that signals do not reach.
+    if (needsMmapThreshold(totalOf(plan, environment), environment)) {
       Object.assign(environment, MMAP_THRESHOLD)
     }
     for (const port of ports) {
@@ -198,4 +196,17 @@ export function renderDeath(directory: string, process: NodeProcess, exit: NodeE
       : [`the end of its log, ${path}:`]),
     ...tail,
   ].join('\n')
+}
+
+/** The memory of each node, unless a settings file gives it. */
+function totalOf({ nodeFlags }: ClusterPlan, environment: NodeJS.ProcessEnv): Total {
+  const flag = [...nodeFlags.join(' ').matchAll(/--total-memory-bytes[ =](\S+)/g)].at(-1)
+  const given = flag?.[1] ?? environment.CASSIO_TOTAL_MEMORY_BYTES
+  try {
+    if (given) return { totalBytes: parseBytes(given) || Infinity, source: 'option' }
+  } catch {
+    // The nodes report the mistake.
+  }
+  const { bytes, source } = new NodeUsage().memoryLimit()
+  return { totalBytes: bytes / Number(environment.CASSIO_NODES_ON_MACHINE), source }
 }

@@ -66,7 +66,7 @@ export class AwaitedWrites {
       (await this.local().ask('unproven', { ...request, params: { after } })).unproven!
     const isUnlisted = (names: readonly string[]) => names.length === 0
     const unproven = await findUnproven()
-    const keys: Buffer[] = [...new Set(unproven.flat())].map((name) => Buffer.from(name))
+    const keys: Buffer[] = [...new KeySet(unproven.flat())].map((name) => Buffer.from(name))
     const hasUnlisted = unproven.some(isUnlisted)
     // Without the home this read fails early, so the SDK has time to ask a node that has the write.
     // Otherwise a recent write usually arrives meanwhile.
