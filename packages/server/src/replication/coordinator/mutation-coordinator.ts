@@ -116,6 +116,7 @@ export class MutationCoordinator {
       if (isEarly) shared.watch(write, write.deadlineMs)
       else if (!this.remote.lingers(write)) this.settle(write)
     } else if (write.core.isPaused) {
+      if (isEarly) this.remote.hedge(write)
       this.sendNearby(write, this.busy.resume(write))
     } else if (isEarly) {
       this.remote.hedge(write)

@@ -379,12 +379,9 @@ export class WriteCoordinator implements WriteSink {
       else if (!this.remote.lingers(write)) this.settle(write)
       return
     }
-    if (write.core.isPaused) {
-      this.sendNearby(write, this.busy.resume(write))
-      return
-    }
     const isStalled = !write.isWaiting && this.remote.hedge(write)
     if (isStalled && !this.shared.stall(write)) this.timeOut(write)
+    else if (write.core.isPaused) this.sendNearby(write, this.busy.resume(write))
     else if (nowMs < write.deadlineMs) this.remote.watch(write, write.deadlineMs)
     else if (nowMs < write.lastMs && write.core.mayReach) this.keepOverdue(write)
     else this.timeOut(write)

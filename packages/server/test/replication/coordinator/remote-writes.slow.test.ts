@@ -123,6 +123,19 @@ test.each(['dies', 'hangs', 'reaches no neighbour'])(
   },
 )
 
+test('remote writes: the receiver hangs, and a replica has no space: a write goes past', async () => {
+  cluster = await startSites()
+  const receiver = receiverOf(WEST, 'key')
+  const { local } = cluster.node(WEST).coordinator.shared
+  jest.spyOn(local, 'write').mockReturnValue(ReplicaOutcome.overloaded)
+  cluster.pause(receiver)
+  const written = new Door(cluster, WEST).set('key', 'value', 'EACH_QUORUM')
+  const { error, tookMs } = await cluster.run(written)
+  cluster.resume(receiver)
+  expect(error).toBeUndefined()
+  expect(tookMs).toBeLessThan(400)
+})
+
 test('hints: a datacenter was cut off: one hint crosses the link, at the limited rate', async () => {
   cluster = await startSites(40, { remoteBytesPerSecondMax: 100_000 })
   const keys = keysOf(400)
