@@ -67,6 +67,7 @@ const SERVER_LAYERS = {
     'files',
     'bucket',
     'leases',
+    'leftovers',
     'cuts',
     'sql/thread',
     'sql',

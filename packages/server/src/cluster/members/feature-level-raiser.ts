@@ -114,8 +114,9 @@ export class LevelRaiser implements LevelPeer {
       try {
         await this.memberWith(id).check({ level })
       } catch (error) {
-        // Nodes of 0.4.0 do not know the call.
-        if ((error as CassioError).code === 'CASSIO_INVALID') return true
+        // Earlier nodes do not know the call. Those of 0.4.0 refuse it because it has no epoch.
+        const { code } = error as CassioError
+        if (code === 'CASSIO_INVALID' || code === 'CASSIO_STALE_MAP') return true
         this.onFailed(id, level, error as Error)
         return false
       }

@@ -20,7 +20,8 @@ import { isInHome } from './decided-cells'
  * - The last copy of the proven cells that it has lost must not be emptied next. So at most one
  *   participant is salvaged, and only if the placement keeps another holder.
  *
- * A write is lost only if it lay in a damaged block before it had reached any other replica.
+ * A write is lost only if it lay in a damaged block before it had reached any other replica, or if
+ * the others' copies are damaged too.
  *
  * @returns whether this node's replica may be salvaged now.
  */
