@@ -1,4 +1,10 @@
-import { type CassioError, cellValue, inKeyspace, KeySet, LEASE_KEY_PREFIX } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  cellValue,
+  inKeyspace,
+  KeySet,
+  LEASE_KEY_PREFIX,
+} from '@cassiopeia/protocol'
 import type { CellSource } from '../cells/cell-source'
 import { loadDecoders } from '../cells/decoders'
 import type { LockResolver } from '../cells/lock-resolver'
