@@ -75,11 +75,11 @@ describe('busy replicas', () => {
   test('busy replicas: the coordinator stops until the deadline: nothing more is sent', async () => {
     const stamps = refuse([0, 1, 2], 1)
     const answer = new Door(cluster, 0, ATTEMPT_MS).set('k', 'v', 'QUORUM')
-    await cluster.simulation.runUntil(() => stamps.length > 0, 1_000)
+    await cluster.simulation.runUntil(() => stamps.length === 3, 1_000)
     cluster.pause(0)
     await cluster.advance(2 * ATTEMPT_MS)
     cluster.resume(0)
-    expect((await cluster.run(answer)).error).toBeDefined()
+    expect((await cluster.run(answer)).error).toMatchObject({ applied: 'none' })
     await cluster.advance(100)
     expect(await copiesOf(cluster, 'k')).toEqual([undefined, undefined, undefined])
   })
@@ -134,9 +134,9 @@ const ROUNDS = 3
 
 const CASES: readonly Case[] = [
   { others: 'GETSETs', nodes: 1, valueBytes: 1_000_000, node: SMALL_NODE },
-  { others: 'GETSETs', nodes: 3, valueBytes: 200_000, node: TINY_NODE },
   { others: 'writes of the SDK', nodes: 1, valueBytes: 200_000, node: TINY_NODE },
   ...deepOnly<Case>(
+    { others: 'GETSETs', nodes: 3, valueBytes: 200_000, node: TINY_NODE },
     { others: 'GETSETs', nodes: 3, valueBytes: 1_000_000, node: SMALL_NODE },
     { others: 'writes of the SDK', nodes: 3, valueBytes: 200_000, node: TINY_NODE },
   ),
