@@ -75,6 +75,8 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   private behindBytes = 0
   /** See `holdMessages`. */
   private held: { readonly messages: Message[]; bytes: number } | undefined
+  /** See `afterKeys`. Each starts when the request with this number has been answered. */
+  private waiting: { readonly number: number; start(): void }[] | undefined
 
   constructor(
     private readonly owner: ReplyWriterOwner,
@@ -196,6 +198,19 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.held ??= { messages: [], bytes: 0 }
   }
 
+  /**
+   * Runs a request when all earlier ones with a key have been answered. Such requests start in
+   * their order. Unlike a request that runs alone, they do not hold up later ones.
+   */
+  afterKeys(run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
+    const number = this.order.lastWithKey()
+    if (number < 0 && this.waiting === undefined) return run()
+    return new Promise((resolve) => {
+      this.waiting ??= []
+      this.waiting.push({ number, start: () => resolve(new Promise((done) => done(run()))) })
+    })
+  }
+
   /** Drops the messages that `holdMessages` has kept, because the subscription has failed. */
   dropHeldMessages(): void {
     this.held = undefined
@@ -269,6 +284,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.gateway.lentMemory.settle(this, this.gateway.store)
     this.gateway.unreadMessages.forget(this)
     this.answers.close()
+    this.startWaiting(Number.POSITIVE_INFINITY)
   }
 
   private get replyBytesMax(): number {
@@ -331,7 +347,16 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     const { order, out } = this
     while (order.pass()) out.write(order.takeParked())
     if (this.held !== undefined) this.releaseMessages(this.held.messages)
+    if (this.waiting !== undefined) this.startWaiting(order.head)
     if (!this.owner.isServing) this.owner.requestFlush()
+  }
+
+  private startWaiting(head: number): void {
+    while (this.waiting !== undefined && this.waiting[0]!.number < head) {
+      const first = this.waiting.shift()!
+      if (this.waiting.length === 0) this.waiting = undefined
+      first.start()
+    }
   }
 
   private releaseMessages(messages: readonly Message[]): void {

@@ -62,3 +62,19 @@ test('resp: OBJECT and MEMORY in MULTI: the transaction stays atomic', async () 
     expect(answers.at(-1)).toEqual([3, 'OK', 0, 34, 1])
   })
 })
+
+test.each([1, 3])('resp: PUBLISH in a pipeline: follows the writes before it, %d nodes', (nodes) =>
+  withCluster({ nodes, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const [writer, reader, subscriber] = await Promise.all(
+      [0, 1, 2].map(() => RespClient.dial(cluster)),
+    )
+    await cluster.run(subscriber!.ask('SUBSCRIBE', 'changes'))
+    const keys = ['a', 'b', 'c']
+    const lines = keys.flatMap((key) => [`INCR ${key}`, `PUBLISH changes ${key}`])
+    writer!.write([...lines, 'PUBLISH changes c', ''].join('\r\n'))
+    for (const key of [...keys, 'c']) {
+      expect(await cluster.run(subscriber!.next())).toEqual(['message', 'changes', key])
+      expect(await cluster.run(reader!.ask('GET', key))).toBe('1')
+    }
+  }),
+)

@@ -82,9 +82,10 @@ export const PUBLISHING_COMMANDS: readonly CommandSpec[] = [
     since: '2.0.0',
     arguments: [CHANNEL, argument('message')],
     summary: "Sends a message to a channel's subscribers on all nodes. Returns their number.",
-    run: ({ gateway, level }, [channel, message]) => {
+    run: ({ gateway, level, writer }, [channel, message]) => {
       checkChannelSize(channel!)
-      return gateway.publish(channel!, message!, isLocalLevel(level))
+      // A subscriber must find the changes that the message announces.
+      return writer.afterKeys(() => gateway.publish(channel!, message!, isLocalLevel(level)))
     },
   },
   {

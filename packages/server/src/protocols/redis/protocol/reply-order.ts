@@ -58,6 +58,12 @@ export class ReplyOrder {
     return true
   }
 
+  /** Returns the number of the newest request for one key that has not passed yet, or else -1. */
+  lastWithKey(): number {
+    for (let i = this.tail - 1; i >= this.head; i -= 1) if (this.hashes[i & MASK]! >= 0) return i
+    return -1
+  }
+
   /**
    * Adds a request that was admitted.
    * @returns its number.
