@@ -58,7 +58,7 @@ describe('renamed keyspace', () => {
       await byName.expect(['SET k old', 'OK'])
       const [queued, oneByOne] = [await select(cluster, 'shop'), await select(cluster, '0')]
       await queued.pipeline(['MULTI', 'SET k new'])
-      await oneByOne.pipeline(['MULTI', 'SELECT shop', 'SET k new', 'SELECT 0', 'DBSIZE'])
+      await oneByOne.pipeline(['MULTI', 'ACL WHOAMI', 'SELECT shop', 'SET k new', 'SELECT 0'])
       const watcher = await select(cluster, 'shop')
       await watcher.expect(['WATCH k', 'OK'])
       const upload = await begin(cluster, 'PUT /v1/keys/k?keyspace=shop', 3)
@@ -105,6 +105,36 @@ describe('renamed keyspace', () => {
       const others = answers.map(String).filter((text) => text !== value)
       expect([...new Set(others)]).toEqual([REFUSED])
       await archive.expect(['GET k', 'archived'])
+    })
+  })
+
+  const MANY = Array.from({ length: 600 }, (_, i) => `key-${i}`)
+  test.each([
+    ['FLUSHDB', []],
+    ['DEL', MANY],
+    ['MSET', MANY.flatMap((key) => [key, 'new'])],
+  ])('renamed keyspace: between two steps of %s: the rest is refused', async (name, args) => {
+    await withCluster({ ...OPTIONS, nodes: 1 }, async (cluster) => {
+      await createKeyspaces(cluster, 'shop')
+      const caller = await select(cluster, 'shop')
+      await caller.ask(['MSET', ...MANY.flatMap((key) => [key, 'old'])])
+      // The first writes are reported late, so no request is under way while it is dropped.
+      const { writes } = cluster.node(0).context.coordinator as Internal
+      const held: (() => void)[] = []
+      writes.put = (requester: Internal, ...rest: unknown[]) => {
+        const late = Object.create(requester)
+        late.onWritten = (...given: unknown[]) => held.push(() => requester.onWritten(...given))
+        Object.getPrototypeOf(writes).put.call(writes, late, ...rest)
+      }
+      const answer = caller.client.ask(name, ...args)
+      await cluster.advance(200)
+      delete writes.put
+      await replaceShop(cluster)
+      for (const report of held) report()
+      expect(String(await cluster.run(answer))).toEqual(REFUSED)
+      const archive = await select(cluster, 'archive')
+      const values = (await archive.ask(['MGET', ...MANY])) as unknown[]
+      expect(values.filter((value) => value !== 'old')).toHaveLength(held.length)
     })
   })
 

@@ -240,7 +240,8 @@ export class ClientSession implements LinkOwner, Requester {
     const size = cellSize(cell, cellAt)
     if (!this.link.closed && !this.link.hasBudgetFor(size)) {
       const key = Buffer.from(cellKey(cell, cellAt))
-      this.postpone({ id: token, bytes: size, serve: () => this.getAgain(token, key) })
+      const { epoch } = this.node.coordinator.shared.keyspaces
+      this.postpone({ id: token, bytes: size, serve: () => this.getAgain(token, key, epoch) })
       return
     }
     if (!this.settle(token)) return
@@ -359,8 +360,13 @@ export class ClientSession implements LinkOwner, Requester {
     return (this.requests.get(id)! & (2 ** LEVEL_BITS - 1)) as ConsistencyCode
   }
 
-  private getAgain(id: number, key: Buffer): void {
-    const { reads } = this.node.coordinator
+  private getAgain(id: number, key: Buffer, epoch: number): void {
+    const { reads, shared } = this.node.coordinator
+    const refusal = shared.keyspaces.refusalOf(key, 0, key.length, epoch)
+    if (refusal !== undefined) {
+      this.onFailed(id, refusal)
+      return
+    }
     const level = this.levelOf(id)
     const hash = keyHash(key, 0, key.length)
     const partition = this.partitionOf(key, 0, key.length, hash)

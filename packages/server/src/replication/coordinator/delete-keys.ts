@@ -115,12 +115,15 @@ class Deletes implements Requester {
   private failure: Error | undefined
   private isAsking = false
   private settle: () => void = () => {}
+  private readonly epoch: number
 
   constructor(
     private readonly owner: DeleteKeysOwner,
     private readonly level: ConsistencyCode,
     private readonly options: DeleteKeysOptions,
-  ) {}
+  ) {
+    this.epoch = owner.coordinator.shared.keyspaces.epoch
+  }
 
   /** @throws the first failure, once no delete is in flight. */
   async run(keys: readonly Buffer[]): Promise<void> {
@@ -163,9 +166,13 @@ class Deletes implements Requester {
         this.failure = new CassioError('CASSIO_CLOSED', 'the client has gone')
         break
       }
+      const key = keys[this.next]!
+      const { keyspaces } = this.owner.coordinator.shared
+      this.failure = keyspaces.refusalOf(key, 0, key.length, this.epoch)
+      if (this.failure !== undefined) break
       this.inFlight += 1
       this.next += 1
-      this.delete(keys[this.next - 1]!)
+      this.delete(key)
     }
     this.isAsking = false
     if (this.inFlight === 0) this.settle()

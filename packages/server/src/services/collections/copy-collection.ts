@@ -101,7 +101,7 @@ export function copyInPages(
 async function copyOnce(
   { keyService }: CopyParts,
   { from, to, isReplacing }: CopyOrder,
-  { isWanted }: StagingCaller,
+  { check }: StagingCaller,
   staging: Staging,
 ): Promise<boolean | undefined> {
   let version: Buffer | undefined
@@ -119,7 +119,7 @@ async function copyOnce(
     return { ...page, stamp: found.stamp }
   }
   do {
-    if (!isWanted()) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
+    check()
     const page = await keyService.readInPlace(from, ConsistencyLevel.QUORUM, readPage)
     if (page === undefined) return undefined
     if (page.value !== undefined) await staging.append(pages++, page.value).catch(unapplied)
@@ -133,5 +133,6 @@ async function copyOnce(
     staging.commit(keys, pages, found.expiryMs)
     return true
   }
+  check()
   return keyService.transact(commit, [from, to, staging.hiddenKey])
 }

@@ -124,8 +124,8 @@ export class Staging {
 export interface StagingCaller {
   /** Returns bytes that differ in each call on each node. */
   readonly newId: () => Buffer
-  /** Whether the client still waits. */
-  readonly isWanted: () => boolean
+  /** @throws CassioError if the client has gone, or a keyspace was dropped since it began. */
+  readonly check: () => void
 }
 
 /**

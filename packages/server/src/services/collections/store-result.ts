@@ -1,4 +1,4 @@
-import { CassioError, DEFAULT_EXPIRY } from '@cassiopeia/protocol'
+import { DEFAULT_EXPIRY } from '@cassiopeia/protocol'
 import type { CollectionPage } from '../keys/collection-form'
 import type { TransactionKeys } from '../keys/transaction-keys'
 import {
@@ -38,7 +38,7 @@ export function storeInPages<Cursor>(
 async function storeOnce<Cursor>(
   { keyService }: StagingParts,
   order: ResultOrder<Cursor>,
-  { isWanted }: StagingCaller,
+  { check }: StagingCaller,
   staging: Staging,
 ): Promise<number | undefined> {
   const { to, sources } = order
@@ -54,7 +54,7 @@ async function storeOnce<Cursor>(
   // A page is kept until another one follows, so that a small result takes the small form.
   let last: Buffer | undefined
   do {
-    if (!isWanted()) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
+    check()
     const page = await keyService.transact(readPage, sources)
     if (page === undefined) return undefined
     if (page.value !== undefined && last !== undefined) await append(last)
@@ -69,5 +69,6 @@ async function storeOnce<Cursor>(
     staging.commit(keys, pages, DEFAULT_EXPIRY)
     return keys.find(to)!.open!().count
   }
+  check()
   return keyService.transact(commit, [...sources, to, staging.hiddenKey])
 }

@@ -11,8 +11,8 @@ import type { Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { TWO_KEYS } from './list-moves'
 import { OUT_OF_RANGE } from './select'
+import { stagingCallerOf } from './staging-caller'
 
-const ID_BYTES = 16
 const SAME = 'source and destination objects are the same'
 
 export const COPY_COMMAND: CommandSpec = {
@@ -89,17 +89,16 @@ async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
   const order = orderOf(args)
   const keys = [order.from, order.to]
   const { level } = session
+  const caller = stagingCallerOf(session, keys)
   try {
     const elsewhere = forwarderFor(session, COPY_COMMAND, args)
     return await keyService.transact(copying(session, order, 'page'), keys, { elsewhere, level })
   } catch (error) {
     if (!isTooLarge(error) || !keyService.hasLargeCollections) throw error
   }
-  const isCopied = await load().copyInPages(node, order, {
-    newId: () => node.transport.random.bytes(ID_BYTES),
-    isWanted: () => !session.closed,
-  })
+  const isCopied = await load().copyInPages(node, order, caller)
   if (isCopied !== undefined) return Number(isCopied)
+  caller.check()
   return keyService.transact(copying(session, order, 'whole'), keys, { level }).catch((error) => {
     if (!(error instanceof load().CopyLimitError)) throw error
     const message = 'the source has changed during each attempt to copy it; pause its writers'

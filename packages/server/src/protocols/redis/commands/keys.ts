@@ -97,6 +97,7 @@ async function deleteMany(session: RespSession, args: Buffer[]): Promise<Reply> 
       const hadValue = await exists(session, key)
       // The tombstone is written even if no value was found: a replica that was not asked may still
       // have one.
+      session.keyspace.check()
       await keyService.write(key, null, session.level)
       deleted += 1
       return hadValue

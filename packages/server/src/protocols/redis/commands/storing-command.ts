@@ -5,8 +5,7 @@ import type { CommandSpec } from '../command'
 import { forwarderFor } from '../forwarding'
 import { dataValue } from '../key-command'
 import type { RespSession } from '../resp-session'
-
-const ID_BYTES = 16
+import { stagingCallerOf } from './staging-caller'
 
 /** A set or sorted set that is computed from other keys. */
 export interface Computed<Cursor> {
@@ -56,6 +55,7 @@ export function storingCommand<Cursor>(
         .catch((error: CassioError) => {
           if (error.code !== 'CASSIO_VALUE_TOO_LARGE' || !keyService.hasLargeCollections)
             throw error
+          session.keyspace.check()
           return inPages(session, request)
         })
     },
@@ -69,6 +69,7 @@ async function inPages<Cursor>(
 ): Promise<number> {
   const { keyService, node } = session.gateway
   const { to, sources, open } = request
+  const caller = stagingCallerOf(session, [to, ...sources])
   const {
     storeInPages,
   }: typeof import('../../../services/collections/store-result') = require('../../../services/collections/store-result')
@@ -80,10 +81,12 @@ async function inPages<Cursor>(
       page: (keys, cursor) => open(keys).page(cursor, keyService.stagedPage),
       store: (keys, value) => store(keys, to, value),
     },
-    { newId: () => node.transport.random.bytes(ID_BYTES), isWanted: () => !session.closed },
+    caller,
   )
+  if (count !== undefined) return count
+  caller.check()
   const alternative = 'a larger result needs sources that do not change while it is stored'
-  return count ?? keyService.transact(whole(request, alternative), [to, ...sources])
+  return keyService.transact(whole(request, alternative), [to, ...sources])
 }
 
 function whole<Cursor>(

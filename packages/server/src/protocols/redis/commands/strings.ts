@@ -299,6 +299,7 @@ async function setMany(session: RespSession, args: Buffer[]): Promise<Reply> {
   let written = 0
   try {
     await forEach(session, [...values.values()], async ([key, value]) => {
+      session.keyspace.check()
       await write(session, key, value)
       written += 1
     })
