@@ -5,6 +5,13 @@ import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
 import type { Command } from './command'
+import {
+  isScan,
+  type ScanCall,
+  ScanNeeded,
+  supplyScan,
+  TransactionScans,
+} from './commands/transaction-scans'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, type MultiKeyOperation, operationOf } from './multi-key-command'
@@ -39,6 +46,18 @@ const UNCOPIED_MAX = 8
 const PAGE_BYTES = 8 * 1024
 /** A reply of this size is always kept, because an error would take as much memory. */
 const SMALL_REPLY_BYTES = 256
+/**
+ * These commands cannot be part of a transaction, nor wait for its commit. They change what later
+ * commands may do or will find, or show what the replicas have stored so far.
+ */
+const BARRIERS: ReadonlySet<string> = new Set([
+  'flushdb',
+  'flushall',
+  'auth',
+  'hello',
+  'acl',
+  'cassio.explain',
+])
 const DROPPED = new ReplyError(
   'ERR CASSIO_FAILED the command was run, but the answers are too large; split the transaction',
   'CASSIO_FAILED',
@@ -106,31 +125,25 @@ export class Transaction {
 
   /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run afterwards. If the transaction contains a command that cannot be part of one, such as SCAN,
-   * all commands run one by one.
+   * run afterwards. If a command on keys follows one of `BARRIERS`, all commands run one by one.
    *
    * @returns their replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
    *   has changed then.
    */
   run(session: RespSession, watched: Watched): Promise<Reply> {
-    const { gateway } = session
+    const { keyService, node } = session.gateway
+    const { queue } = this
     invariant(!this.isAborted, 'a transaction with a refused command is not run')
     this.checkAgain(session, watched)
-    const areAllAtomic = this.queue.every(canBeAtomic)
-    if (areAllAtomic && gateway.keyService.isAtomic) {
-      const isLarge = this.bytes > LARGE_BYTES
-      return isLarge ? this.runInTurn(session, watched) : this.runAtomically(session, watched)
+    if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue, keyService.isAtomic)
+    const keysEnd = queue.findLastIndex(isOnKeys) + 1
+    const isSplit = queue.some(({ command }, i) => i < keysEnd && BARRIERS.has(command.spec.name))
+    if (isSplit || !keyService.isAtomic || keysEnd + watched.size === 0) {
+      return this.runEach(session, watched)
     }
-    if (gateway.node.settings.respAtomicOnly && this.queue.length > 1) {
-      const name = this.queue.find((each) => !canBeAtomic(each))?.command.spec.name.toUpperCase()
-      const why =
-        name === undefined
-          ? 'a node has an earlier version'
-          : `${name} cannot be atomic with other commands`
-      throw aborted(`: ${why}, and this node accepts only atomic transactions`)
-    }
-    return this.runEach(session, watched)
+    const isLarge = this.bytes > LARGE_BYTES
+    return isLarge ? this.runInTurn(session, watched) : this.runAtomically(session, watched)
   }
 
   /** @throws ReplyError EXECABORT if the client has lost a permission since WATCH or MULTI. */
@@ -166,9 +179,11 @@ export class Transaction {
 
   private async runAtomically(session: RespSession, watched: Watched): Promise<Reply> {
     for (const queued of this.queue) checkKeyspace(queued)
-    const operations = this.queue.map(({ command, args }) => {
-      return isAboutKeys(command) ? parseOperation(command, session, args) : undefined
+    const operations = this.queue.map((queued) => {
+      return isOnKeys(queued) ? parseOperation(queued.command, session, queued.args) : undefined
     })
+    const scans = this.scansAmongKeys()
+    if (scans.length > 0) await addScans(session, scans, operations)
     const names = [...watched.keys()].map((name) => Buffer.from(name, 'latin1'))
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
@@ -196,11 +211,17 @@ export class Transaction {
         const message = 'the answers would be too large; split the transaction'
         throw new CassioError('CASSIO_OVERLOADED', message)
       })
+      if (runner.refusal instanceof ScanNeeded) throw runner.refusal
       if (runner.refusal !== undefined) throw abortedBy(runner.refusal)
       return replies
     }
     const replies = await session.gateway.keyService.transact(operation, known, {
-      elsewhere: forwarder,
+      elsewhere: scans.length === 0 ? forwarder : undefined,
+      line: session,
+      supplyFor: (error) => {
+        const supply = supplyScan(session, error)
+        return supply && (() => supply().catch(abort))
+      },
       level: session.level,
       keyspaceId: session.keyspace.id,
     })
@@ -212,6 +233,16 @@ export class Transaction {
       if (operations[i] === undefined) replies[i] = await replyOf(session, queued, size, turn)
     }
     return replies
+  }
+
+  /** Returns the scans that a command on keys follows. Later ones can run after the commit. */
+  private scansAmongKeys(): ScanCall[] {
+    const scans: ScanCall[] = []
+    for (let number = this.queue.findLastIndex(isOnKeys) - 1; number >= 0; number -= 1) {
+      const { command, args, keyspace } = this.queue[number]!
+      if (isScan(command.spec)) scans.push({ spec: command.spec, args, keyspace, number })
+    }
+    return scans
   }
 
   private async runEach(session: RespSession, watched: Watched): Promise<Reply> {
@@ -253,10 +284,43 @@ function isAboutKeys({ spec }: Command): boolean {
   return spec.keys !== undefined || spec.multiKey !== undefined
 }
 
-/** Whether a command can be part of an atomic transaction. */
-function canBeAtomic({ command }: Queued): boolean {
-  const { plan, multiKey, alone } = command.spec
-  return plan !== undefined || multiKey !== undefined || (!isAboutKeys(command) && alone !== true)
+/** Whether a command reads or changes keys within the transaction. */
+function isOnKeys({ command: { spec } }: Queued): boolean {
+  return spec.plan !== undefined || spec.multiKey !== undefined
+}
+
+/** For `respAtomicOnly`. @throws ReplyError EXECABORT if other clients could come between. */
+function checkIsolated(queue: readonly Queued[], isAtomic: boolean): void {
+  const outside = queue.find(
+    (each) => !isOnKeys(each) && (isAboutKeys(each.command) || each.command.spec.alone === true),
+  )
+  if (outside === undefined && isAtomic) return
+  const why =
+    outside === undefined
+      ? 'a node has an earlier version'
+      : `${outside.command.spec.name.toUpperCase()} cannot be atomic with other commands`
+  throw aborted(`: ${why}, and this node accepts only atomic transactions`)
+}
+
+/**
+ * Runs scans before the transaction, so that they do not use its time, and puts their operations
+ * into `operations`.
+ * @throws ReplyError EXECABORT if the node refuses one.
+ */
+async function addScans(
+  session: RespSession,
+  calls: readonly ScanCall[],
+  operations: (MultiKeyOperation | ReplyError | undefined)[],
+): Promise<void> {
+  const [scans, size] = [new TransactionScans(), new ReplySizeLimit(session)]
+  try {
+    for (const call of calls) {
+      if (!scans.has(call)) size.take(bytesIn(await scans.fetch(session, call)))
+      operations[call.number] = (keys) => scans.replyTo(session, keys, call)
+    }
+  } catch (error) {
+    abort(error)
+  }
 }
 
 /**
@@ -272,8 +336,7 @@ function parseOperation(
   try {
     return operationOf(command, session, args)!
   } catch (error) {
-    if (isCommandError(error)) return error
-    throw abortedBy(replyErrorOf(error as Error))
+    return isCommandError(error) ? error : abort(error)
   }
 }
 
@@ -326,6 +389,10 @@ export function aborted(why: string): ReplyError {
 
 function abortedBy({ message, code }: ReplyError): ReplyError {
   return new ReplyError(aborted(`: ${message}`).message, code)
+}
+
+function abort(error: unknown): never {
+  throw abortedBy(replyErrorOf(error as Error))
 }
 
 export const notInMulti = (command: string) => refusal(`${command} inside MULTI is not allowed`)

@@ -161,10 +161,13 @@ export class TransactionView {
     return this.seen.get(name)
   }
 
-  /** @param next Null: the key is deleted. */
-  change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): void {
+  /**
+   * @param next Null: the key is deleted.
+   * @returns whether the key had no value before the batch.
+   */
+  change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): boolean {
     const seen = this.readKey(key, name)
-    if (seen === undefined) return
+    if (seen === undefined) return true
     if (!this.changes.has(name)) this.changes.set(name, seen)
     const { limits } = this
     if (this.writtenBytes > UNCHECKED_FACTOR * limits.writtenBytesMax) throw tooManyWrites(limits)
@@ -177,6 +180,7 @@ export class TransactionView {
       next,
       changedBy: this.program,
     })
+    return value === undefined
   }
 
   private replace(name: string, next: SeenKey): void {

@@ -34,6 +34,9 @@ type Message = readonly [channel: Buffer, message: Buffer]
 export interface AtomicKeys {
   /** The keys that have been changed so far. */
   readonly changedKeys: Iterable<Buffer>
+  /** Those of them that had no value before. */
+  readonly newKeys: readonly Buffer[]
+  hasChanged(key: Buffer): boolean
   find(key: Buffer): FoundValue | undefined
   /**
    * @throws the errors of `operation`; CassioError CASSIO_VALUE_TOO_LARGE. Nothing has changed
@@ -63,6 +66,7 @@ export class TransactionKeys implements AtomicKeys {
   readonly messages: Message[] = []
   /** The changed keys, for clients that wait for a change. */
   readonly changed = new KeyMap<Buffer>()
+  readonly newKeys: Buffer[] = []
   private messagesBytes = 0
 
   constructor(
@@ -72,6 +76,10 @@ export class TransactionKeys implements AtomicKeys {
 
   get changedKeys(): Iterable<Buffer> {
     return this.changed.values()
+  }
+
+  hasChanged(key: Buffer): boolean {
+    return this.changed.has(nameOf(key))
   }
 
   find(key: Buffer): FoundValue | undefined {
@@ -153,8 +161,10 @@ export class TransactionKeys implements AtomicKeys {
   }
 
   private change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): void {
-    this.view.change(key, next, name)
+    const isNew = this.view.change(key, next, name)
     // No client waits for a colocated key, and KEYS in a script must not list one.
-    if (!isColocatedKey(key)) this.changed.set(name, key)
+    if (isColocatedKey(key)) return
+    if (isNew && !this.changed.has(name)) this.newKeys.push(key)
+    this.changed.set(name, key)
   }
 }

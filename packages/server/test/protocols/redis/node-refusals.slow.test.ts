@@ -1,3 +1,4 @@
+import { deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
 import { withCluster } from '../../node/support'
@@ -51,6 +52,20 @@ describe('refusals: above a quota', () => {
       expect(await ask('MGET', 'ann', 'bob')).toEqual(['100', '900'])
       expect(await ask('LRANGE', 'cart', 0, -1)).toEqual(['apples', 'pears'])
       expect(await ask('INFO', 'errorstats')).toMatch(/errorstat_EXECABORT:count=4/)
+    }))
+
+  test('MULTI with a scan, a subscription or another command without keys: changes nothing', () =>
+    withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
+      const ask = await aboveQuota(cluster, [])
+      const [debit, credit] = TRANSFER as [string, string]
+      const among = ['DBSIZE', 'KEYS *', 'SCAN 0', 'RANDOMKEY', 'SUBSCRIBE c', 'CASSIO.WHERE ann']
+      for (const line of [...among, 'CASSIO.CONSISTENCY ALL']) {
+        expect(await exec(ask, debit, line, credit)).toMatch(ABORTED_OOM)
+      }
+      for (const line of [...among, 'FLUSHDB', 'ACL WHOAMI', 'HELLO 3']) {
+        expect(await exec(ask, debit, credit, line)).toMatch(ABORTED_OOM)
+      }
+      expect(await ask('MGET', 'ann', 'bob')).toEqual(['100', '900'])
     }))
 
   test("a command's own error: the other commands take effect, and a script can catch it", () =>
@@ -173,7 +188,11 @@ describe('refusals: at a limit', () => {
         ['SETRANGE k 3000 x', 'string exceeds'],
         ['SETBIT k 30000 1', 'CASSIO_VALUE_TOO_LARGE'],
         ['SRANDMEMBER set -100000000', 'a negative count'],
-        [['EVAL', "return redis.pcall('KEYS', '*')", 0], 'KEYS cannot be called'],
+        [['EVAL', "return redis.pcall('KEYS', string.rep('x', 5000))", 0], 'may have 4096 bytes'],
+        ...deepOnly<[Words, string]>([
+          ['EVAL', "for i = 0, 1000 do redis.pcall('SCAN', i) end", 0],
+          'may scan keys',
+        ]),
         [['EVAL', 'local a = {} a[1] = a return a', 0], 'lua stack limit'],
         [['EVAL', "return string.rep('x', 2 ^ 27)", 0], 'not enough memory'],
       ]

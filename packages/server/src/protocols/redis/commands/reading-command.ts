@@ -22,6 +22,7 @@ const KEYS_MAX = 100_000
  */
 class ReadKeys implements AtomicKeys {
   readonly changedKeys = []
+  readonly newKeys = []
   readonly missing = new KeyMap<Buffer>()
   /** Opens large collections while the command runs. */
   elements: ElementSession | undefined
@@ -42,6 +43,10 @@ class ReadKeys implements AtomicKeys {
     const value = this.found.get(name)
     if (value?.kind !== HEADER_KIND) return value
     return foundWith(this.elements!, key, { value, changed: value.stamp.toString('hex') })
+  }
+
+  hasChanged(): boolean {
+    return false
   }
 
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result {

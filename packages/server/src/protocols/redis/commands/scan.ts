@@ -15,6 +15,28 @@ const COUNT_DEFAULT = 10
 /** Commands that read all keys request this many at a time. */
 const COUNT_MAX = 10_000
 
+export const KEYS_COMMAND: CommandSpec = {
+  name: 'keys',
+  arity: 2,
+  flags: ['readonly'],
+  alone: true,
+  group: 'generic',
+  since: '1.0.0',
+  arguments: [argument('pattern', 'pattern')],
+  summary: 'Returns all keys that match a pattern.',
+  run: async (session, [pattern], keyspace = session.keyspace) => {
+    const glob = new Glob(pattern!)
+    const budget = new ReplySizeLimit(session)
+    const found: Buffer[] = []
+    await forAllKeys(session, keyspace, glob.prefix, (key) => {
+      if (!glob.matches(key)) return
+      budget.take(key.length)
+      found.push(key)
+    })
+    return found
+  },
+}
+
 export const SCAN_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'scan',
@@ -32,27 +54,7 @@ export const SCAN_COMMANDS: readonly CommandSpec[] = [
     summary: 'Returns some keys, and the cursor for the next call.',
     run: scan,
   },
-  {
-    name: 'keys',
-    arity: 2,
-    flags: ['readonly'],
-    alone: true,
-    group: 'generic',
-    since: '1.0.0',
-    arguments: [argument('pattern', 'pattern')],
-    summary: 'Returns all keys that match a pattern.',
-    run: async (session, [pattern], keyspace = session.keyspace) => {
-      const glob = new Glob(pattern!)
-      const budget = new ReplySizeLimit(session)
-      const found: Buffer[] = []
-      await forAllKeys(session, keyspace, glob.prefix, (key) => {
-        if (!glob.matches(key)) return
-        budget.take(key.length)
-        found.push(key)
-      })
-      return found
-    },
-  },
+  KEYS_COMMAND,
   {
     name: 'dbsize',
     arity: 1,
@@ -87,6 +89,23 @@ async function scan(
   keyspace: ClientKeyspace = session.keyspace,
 ): Promise<Reply> {
   const from = parseCursor(session, cursor!)
+  const { count, glob, type } = parseScanOptions(args)
+  const { keys, next } = await scanKeys(session, keyspace, from, count, glob?.prefix)
+  const matching = glob === undefined ? keys : keys.filter((key) => glob.matches(key))
+  return [
+    String(next),
+    type === undefined ? matching : await ofType(session, keyspace, matching, type),
+  ]
+}
+
+interface ScanOptions {
+  readonly count: number
+  readonly glob: Glob | undefined
+  readonly type: string | undefined
+}
+
+/** @param args Those of SCAN after the cursor. @throws ReplyError. */
+export function parseScanOptions(args: readonly Buffer[]): ScanOptions {
   let count = COUNT_DEFAULT
   let glob: Glob | undefined
   let type: string | undefined
@@ -99,12 +118,7 @@ async function scan(
     else if (option === 'TYPE') type = value.toString('latin1').toLowerCase()
     else throw syntaxError()
   }
-  const { keys, next } = await scanKeys(session, keyspace, from, count, glob?.prefix)
-  const matching = glob === undefined ? keys : keys.filter((key) => glob.matches(key))
-  return [
-    String(next),
-    type === undefined ? matching : await ofType(session, keyspace, matching, type),
-  ]
+  return { count, glob, type }
 }
 
 /** Scans do not return types, so each key is read. */

@@ -1,91 +1,28 @@
+/** The commands that scripts can call. A script runs as one transaction. */
 import type { ScriptCall } from '@cassiopeia/lua'
-import { invariant, KeySet, withoutKeyspace } from '@cassiopeia/protocol'
-import { NotForwarded } from '../../../replication/transactions/forwarding'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
-import { Glob } from '../arguments/glob'
 import { checkCommand, firstUnmet } from '../check-command'
 import { type Caller, type CommandSpec, planOn } from '../command'
 import { seededUnit, type Unit } from '../data-types/picks'
 import { forwardedBytes } from '../forwarding'
 import type { PlanContext } from '../key-command'
 import { ownRefusal, refusal } from '../protocol/refusals'
-import { NodeRefusal, OK, type Reply, ReplyError, Status } from '../protocol/reply'
+import { NodeRefusal, OK, type Reply, type ReplyError, Status } from '../protocol/reply'
 import { isCommandError, replyErrorOf } from '../protocol/reply-errors'
 import { unpacked } from '../protocol/strings-reply'
 import { checkChannelSize } from '../pubsub/channels'
-import type { RespSession } from '../resp-session'
-import { prefixOf, withWholeKeys } from '../whole-keys'
+import { withWholeKeys } from '../whole-keys'
 import { findKeyspace } from './select'
+import { isScan, ScanNeeded, type TransactionScans } from './transaction-scans'
 
-/**
- * The commands that scripts can call.
- *
- * A script runs as one transaction. Some commands, such as SCAN, cannot be part of one, because
- * they read keys all over the cluster. If a script calls one of these, it stops, the command runs
- * outside the transaction, and the script starts again with the command's reply.
- */
-
-/** The limit for such replies, because the script starts again for each of them. */
-const ANSWERS_MAX = 1_000
-/**
- * The commands that cannot be part of a transaction. Their replies show the state before the
- * script.
- */
-const LOOKING: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey'])
-
-/** The limit for the arguments of such a call, which are kept with its reply. */
-const LOOKING_BYTES_MAX = 4 * 1024
-
-/** The replies to such commands, by the words of the call. */
-export type Answers = Map<string, Reply>
-
-const WITHIN = 'cannot be called from a script within a transaction'
-
-/** Stops a script, because it needs a reply that is not there yet. */
-class AnswerNeeded extends NodeRefusal {
-  constructor(
-    readonly words: string,
-    readonly spec: CommandSpec,
-    readonly args: readonly Buffer[],
-    readonly keyspace: ClientKeyspace,
-  ) {
-    super(`ERR CASSIO_INVALID ${spec.name.toUpperCase()} ${WITHIN}`)
-  }
-}
-
-/**
- * @returns a function that fetches the reply for which the script has stopped; undefined if it has
- *   failed for another reason.
- */
-export function answerFor(
-  session: RespSession,
-  answers: Answers,
-  error: Error,
-): (() => Promise<void>) | undefined {
-  if (!(error instanceof AnswerNeeded)) return undefined
-  return async () => {
-    if (answers.size >= ANSWERS_MAX) {
-      throw ownRefusal(`a script may scan keys ${ANSWERS_MAX} times; use a larger COUNT`)
-    }
-    invariant(!answers.has(error.words), 'a script stops once for each reply')
-    answers.set(error.words, await error.spec.run(session, [...error.args], error.keyspace))
-  }
-}
-
-/**
- * Checks the error of another node that has run the script.
- * @throws NotForwarded if the script needed a reply that the other node could not fetch. Then this
- *   node must run it. Otherwise the error itself.
- */
-export function checkAnswered(error: Error): never {
-  throw error instanceof ReplyError && error.message.includes(WITHIN) ? new NotForwarded() : error
-}
+/** The limit for the arguments of a scan, which are kept with its reply. */
+const SCAN_BYTES_MAX = 4 * 1024
 
 /** The conditions under which a script runs. */
 export interface ScriptOptions {
   readonly isReadOnly: boolean
-  readonly answers: Answers
+  readonly scans: TransactionScans
   /** With the same seed, each run of the script picks the same random members. */
   readonly seed: number
   /** The keyspace in which it begins. As in Redis, its SELECT does not affect its client. */
@@ -98,9 +35,9 @@ export function callsOn(
   find: (name: string) => CommandSpec | undefined,
   options: ScriptOptions,
 ): ScriptCall {
-  const { isReadOnly, answers, seed } = options
+  const { isReadOnly, scans, seed } = options
   let { keyspace } = options
-  let randomKeys = 0
+  let scanCount = 0
   const { login } = session
   const unit = seededUnit(seed)
   const call: ScriptCall = (words) => {
@@ -126,17 +63,15 @@ export function callsOn(
     } catch (error) {
       return caught(error)
     }
-    if (LOOKING.has(name)) {
-      if (forwardedBytes(args) > LOOKING_BYTES_MAX) throw tooLong(name)
-      // Each call of RANDOMKEY has a reply of its own. For the other commands, equal calls share
-      // one.
-      if (name === 'randomkey') randomKeys += 1
-      return lookedUp(
-        keys,
-        answers,
-        { spec, args, keyspace },
-        name === 'randomkey' ? randomKeys : 0,
-      )
+    if (isScan(spec)) {
+      if (forwardedBytes(args) > SCAN_BYTES_MAX) throw tooLong(name)
+      scanCount += 1
+      try {
+        return scans.replyTo(session, keys, { spec, args, keyspace, number: scanCount })
+      } catch (error) {
+        if (error instanceof ScanNeeded) throw error
+        return caught(error)
+      }
     }
     try {
       const own = OWN.get(name)
@@ -202,7 +137,7 @@ function mayBlock(args: readonly Buffer[]): boolean {
 
 const unknownCommand = () => refusal('Unknown Redis command called from script')
 const tooLong = (name: string) =>
-  ownRefusal(`in a script, the arguments of ${name} may have ${LOOKING_BYTES_MAX} bytes`)
+  ownRefusal(`in a script, the arguments of ${name} may have ${SCAN_BYTES_MAX} bytes`)
 const notAllowed = () => refusal('This Redis command is not allowed from script')
 const wrongArguments = () => refusal('Wrong number of args calling Redis command from script')
 
@@ -225,46 +160,6 @@ const OWN_COMMANDS: Readonly<Record<string, OwnCommand>> = Object.freeze({
   time: (_keys, { gateway }) => timeOf(gateway.planContext),
 })
 const OWN: ReadonlyMap<string, OwnCommand> = new Map(Object.entries(OWN_COMMANDS))
-
-/**
- * Returns the reply to a command that reads keys all over the cluster.
- * @throws AnswerNeeded if it was not fetched yet.
- */
-function lookedUp(
-  keys: AtomicKeys,
-  answers: Answers,
-  { spec, args, keyspace }: Pick<AnswerNeeded, 'spec' | 'args' | 'keyspace'>,
-  callNumber: number,
-): Reply {
-  const hex = args.map((arg) => arg.toString('hex'))
-  const words = [spec.name, keyspace.id, callNumber, ...hex].join(' ')
-  if (!answers.has(words)) throw new AnswerNeeded(words, spec, args, keyspace)
-  const answer = answers.get(words)
-  if (spec.name !== 'keys') return answer
-  return withChanges(keys, answer as readonly Buffer[], args[0]!, keyspace)
-}
-
-/**
- * Adds the keys that the script itself has created to the reply of KEYS, and removes those that it
- * has deleted.
- */
-function withChanges(
-  keys: AtomicKeys,
-  names: readonly Buffer[],
-  pattern: Buffer,
-  keyspace: ClientKeyspace,
-): Reply {
-  const changed = [...keys.changedKeys].filter((key) => prefixOf(key).equals(keyspace.prefix))
-  if (changed.length === 0) return names
-  const glob = new Glob(pattern)
-  const own = new KeySet(changed.map((key) => withoutKeyspace(key).toString('latin1')))
-  return [
-    ...names.filter((name) => !own.has(name.toString('latin1'))),
-    ...changed
-      .filter((key) => glob.matches(withoutKeyspace(key)) && keys.find(key) !== undefined)
-      .map((key) => withoutKeyspace(key)),
-  ]
-}
 
 function timeOf({ wallMs }: PlanContext): Reply {
   const [seconds, rest] = [Math.floor(wallMs / 1000), wallMs % 1000]

@@ -9,7 +9,8 @@ import { readOnlyNode, refusal } from '../protocol/refusals'
 import { OK, ReplyError } from '../protocol/reply'
 import { runSubcommand, type Subcommands } from '../subcommands'
 import { prefixOf } from '../whole-keys'
-import { type Answers, answerFor, callsOn, checkAnswered, type ScriptOptions } from './script-calls'
+import { callsOn, type ScriptOptions } from './script-calls'
+import { checkAnswered, supplyScan, TransactionScans } from './transaction-scans'
 
 type Find = (name: string) => CommandSpec | undefined
 
@@ -92,11 +93,7 @@ const known: FindSource = ({ gateway }, name) => {
 
 function evaluating(name: string, since: string, find: Find, findSource: FindSource): CommandSpec {
   const isReadOnly = name.endsWith('_ro')
-  const start = (
-    session: Caller,
-    words: readonly Buffer[],
-    answers: Answers,
-  ): MultiKeyOperation => {
+  const start = (session: Caller, words: readonly Buffer[]): MultiKeyOperation => {
     const given = words[0]!
     const seed = session.gateway.random.u32()
     const keyspace = session.gateway.node.keyspace.of(given)
@@ -111,7 +108,8 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
     }
     const isHarmless = isReadOnly || readShebang(script.source).isReadOnly
     if (!isHarmless && session.isReadOnly) throw readOnlyNode()
-    return runIn(session, script, find, { isReadOnly: isHarmless, answers, seed, keyspace })
+    const scans = new TransactionScans()
+    return runIn(session, script, find, { isReadOnly: isHarmless, scans, seed, keyspace })
   }
   const command: CommandSpec = {
     name,
@@ -139,17 +137,16 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       const source = caller.gateway.scripts.get(nameOf(withoutKeyspace(given!)))
       return source && [Buffer.from(plain), Buffer.concat([prefixOf(given!), source]), ...rest]
     },
-    multiKey: (session, args) => start(session, args, new Map()),
+    multiKey: start,
     run: (session, args) => {
-      const answers: Answers = new Map()
-      const operation = start(session, args, answers)
+      const operation = start(session, args)
       const pass = forwarderFor(session, command, args)
       return session.gateway.keyService.transact(operation, parseWords(args).keys, {
         line: session,
         level: session.level,
         keyspaceId: session.keyspace.id,
         elsewhere: (deadlineMs, keys) => pass(deadlineMs, keys)?.catch(checkAnswered),
-        supplyFor: (error) => answerFor(session, answers, error),
+        supplyFor: (error) => supplyScan(session, error),
       })
     },
   }
