@@ -41,8 +41,8 @@ function draw(random: SeededRandom, types: Map<string, string>): [string, (reply
   return [kind === 'DEL' ? `DEL ${name}` : `${isSet ? 'SADD' : 'SET'} ${name} x`, () => {}]
 }
 
-testSeeds('scans in MULTI and scripts: show the earlier changes', 1, (seed) =>
-  withCluster({ nodes: 1, seed, node: NODE }, async (cluster) => {
+testSeeds('scans in MULTI and scripts: show the earlier changes', 1, async (seed) => {
+  await withCluster({ nodes: 1, seed, node: NODE }, async (cluster) => {
     await createKeyspaces(cluster, 'shop')
     const [ask, random, types] = [await askerOf(cluster), new SeededRandom(seed), new Map()]
     await ask('SET', 'a1', 'in another keyspace')
@@ -63,8 +63,8 @@ testSeeds('scans in MULTI and scripts: show the earlier changes', 1, (seed) =>
       const replies = (await ways[round % 3]!()) as unknown[]
       for (const [i, [, check]] of drawn.entries()) check(replies[i] as never)
     }
-  }),
-)
+  })
+})
 
 test('SCAN in a script: returns each key that the script has created on one page', () =>
   withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
