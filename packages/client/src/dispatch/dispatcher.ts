@@ -54,7 +54,7 @@ import {
   windowWaitMsMax,
 } from './retry-policy'
 import { RouteTable } from './route-table'
-import { chooseNode } from './routing-policy'
+import { chooseNode, isFirstRate } from './routing-policy'
 import { answerWaitMs, nextWakeMs } from './wake-policy'
 
 /**
@@ -440,7 +440,12 @@ export class Dispatcher implements PoolOwner {
     this.turn = (this.turn + 1) & 0xffff
     const { hash, keyspace } = operation
     const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
-    const near = chooseNode(replicas, this.pool.near, operation, this.turn, nowMs)
+    // Nodes pass a change on to the key's first live replica, so any other choice costs a hop.
+    const leader = replicas.length > 1 && operation.hasLeader ? replicas[0]! : undefined
+    const near =
+      leader !== undefined && isFirstRate(leader, operation, nowMs)
+        ? leader
+        : chooseNode(replicas, this.pool.near, operation, this.turn, nowMs)
     if (this.datacenters === undefined) return near
     return this.datacenters.choose(operation, near, this.turn, nowMs)
   }

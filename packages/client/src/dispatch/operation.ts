@@ -238,6 +238,13 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     return body.type === MessageType.CALL && CHANGING.has(body.method)
   }
 
+  /** Whether nodes pass it on to the first live replica of its key. */
+  get hasLeader(): boolean {
+    const { body } = this
+    if (body.type !== MessageType.CALL || body.method !== 'serial') return false
+    return (body.params as { readonly command: { readonly do: string } }).command.do !== 'get'
+  }
+
   /** Whether it reads or changes one key, so that an overloaded node may refuse it. */
   get takesTurn(): boolean {
     return this.body.type !== MessageType.CALL || this.body.method === 'serial'

@@ -76,3 +76,12 @@ function rank<T extends Routable>(node: T, request: RoutableRequest<T>, nowMs: n
   if (reluctance === Avoidance.never) return Number.POSITIVE_INFINITY
   return reluctance + (node.isResponsive(nowMs) ? 0 : 2)
 }
+
+/** Whether nothing speaks against asking this node. */
+export function isFirstRate<T extends Routable>(
+  node: T,
+  request: RoutableRequest<T>,
+  nowMs: number,
+): boolean {
+  return node.isReady && node.canBuffer(request.bytes) && rank(node, request, nowMs) === 0
+}
