@@ -1,4 +1,5 @@
 import { copyBytes } from '../common/bytes'
+import { invariant } from '../common/invariant'
 import { spaceAround } from '../values/value-memory'
 import {
   becomePlain,
@@ -108,6 +109,10 @@ export function stampText(stamps: Buffer, at: number): StampText {
  * they are converted from and to hexadecimal in one call, not field by field.
  */
 export function encodeSerialRecord(record: SerialRecord): Buffer {
+  return Buffer.from(recordText(record), 'hex')
+}
+
+function recordText(record: SerialRecord): string {
   const { changed, since, fence, owner, precedence, lock, done } = record
   const held = lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex')
   let text = changed + since + fence + withSize(held)
@@ -116,12 +121,12 @@ export function encodeSerialRecord(record: SerialRecord): Buffer {
   for (const { token, at, result } of done) {
     text += token + at + (result.length === 0 ? '00' : withSize(result.toString('hex')))
   }
-  return Buffer.from(text, 'hex')
+  return text
 }
 
 /** Puts the number of bytes, at most 255, before a field in hexadecimal. */
 function withSize(field: string): string {
-  return (field.length / 2).toString(16).padStart(2, '0') + field
+  return field === '' ? '00' : (field.length / 2).toString(16).padStart(2, '0') + field
 }
 
 /** @throws RangeError when the bytes are not a record. */
@@ -206,7 +211,8 @@ export interface SerialCellParts {
 
 export function makeSerialCell(parts: SerialCellParts): Buffer {
   const { key, value, kind, expiryMs, stamp, record } = parts
-  const recordBytes = encodeSerialRecord(record)
+  const text = recordText(record)
+  const recordBytes = text.length / 2
   const isDead = value === undefined
   const expires = !isDead && expiryMs > 0
   const flags =
@@ -215,14 +221,15 @@ export function makeSerialCell(parts: SerialCellParts): Buffer {
       ? (isDead ? CellFlag.tombstone : 0) | (expires ? CellFlag.expires : 0)
       : CellFlag.locked | (isDead ? CellFlag.absent : 0))
   const recordAt = cellBytes(key.length, value?.length ?? 0)
-  const around = value && spaceAround(value, recordAt - value.length, recordBytes.length)
-  const cell = around ?? Buffer.allocUnsafe(recordAt + recordBytes.length)
+  const around = value && spaceAround(value, recordAt - value.length, recordBytes)
+  const cell = around ?? Buffer.allocUnsafe(recordAt + recordBytes)
   writeCell(cell, 0, key, around === undefined && value ? value : NOTHING, flags, isDead ? 0 : kind)
   setCellSize(cell, 0, cell.length)
-  cell.set(recordBytes, recordAt)
+  const written = cell.write(text, recordAt, recordBytes, 'hex')
+  invariant(written === recordBytes, 'the fields of a record are hexadecimal')
   copyBytes(stamp, 0, STAMP_BYTES, cell, CELL_STAMP_AT)
   if (expires) setCellExpiryMs(cell, 0, expiryMs)
-  setCellRecordBytes(cell, 0, recordBytes.length)
+  setCellRecordBytes(cell, 0, recordBytes)
   return cell
 }
 

@@ -232,7 +232,8 @@ export function inBothForms<Result>(
     const collection = largeOf(found, type)
     if (collection === undefined) return small(found)
     const reply = large(collection)
-    return { ...nextOf(collection, found!), reply }
+    const { next } = nextOf(collection, found!)
+    return next === undefined ? { reply } : { next, reply }
   }
 }
 

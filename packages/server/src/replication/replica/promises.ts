@@ -2,8 +2,10 @@ import {
   CELL_STAMP_AT,
   cellKey,
   compareStamps,
+  copyBytes,
   invariant,
   isSerial,
+  readUint32,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 
@@ -23,8 +25,6 @@ export interface OpenPromise {
   readonly isLocked?: boolean
 }
 
-const MOMENT_BYTES = 8
-
 /**
  * This node's promises to the coordinators of SERIAL operations. Only a cell at least as new as the
  * ballot lifts a promise; time never does.
@@ -32,32 +32,36 @@ const MOMENT_BYTES = 8
 export class Promises {
   /** The number of promises. If it is 0, writes need not search for any. */
   size = 0
+  /** By the hash as a signed integer, which V8 can store without allocating a number. */
   private readonly byHash = new Map<number, readonly OpenPromise[]>()
 
   of(hash: number, key: Buffer): OpenPromise | undefined {
-    return this.byHash.get(hash)?.find((each) => each.key.equals(key))
+    const known = this.byHash.get(hash | 0)
+    if (known !== undefined) for (const each of known) if (isSameKey(each.key, key)) return each
+    return undefined
   }
 
   /** The promise for the key of a cell. */
   about(hash: number, cell: Buffer, at: number): OpenPromise | undefined {
-    return this.byHash.has(hash) ? this.of(hash, cellKey(cell, at)) : undefined
+    return this.byHash.has(hash | 0) ? this.of(hash, cellKey(cell, at)) : undefined
   }
 
   /** Adds a promise. It replaces an earlier one for the same key. */
   add(promise: OpenPromise): void {
-    const { hash, key } = promise
-    const others = (this.byHash.get(hash) ?? []).filter((each) => !each.key.equals(key))
-    this.size += others.length + 1 - (this.byHash.get(hash)?.length ?? 0)
-    this.byHash.set(hash, [...others, promise])
+    const hash = promise.hash | 0
+    const known = this.byHash.get(hash)
+    const all = known?.filter((each) => !isSameKey(each.key, promise.key)).concat(promise)
+    this.size += all === undefined ? 1 : all.length - known!.length
+    this.byHash.set(hash, all ?? [promise])
     invariant(this.size >= this.byHash.size, 'every promise is counted')
   }
 
   lift(promise: OpenPromise): void {
-    const known = this.byHash.get(promise.hash)
+    const hash = promise.hash | 0
+    const known = this.byHash.get(hash)
     if (known?.includes(promise) !== true) return
-    const others = known.filter((each) => each !== promise)
-    if (others.length === 0) this.byHash.delete(promise.hash)
-    else this.byHash.set(promise.hash, others)
+    if (known.length === 1) this.byHash.delete(hash)
+    else this.byHash.set(hash, known.toSpliced(known.indexOf(promise), 1))
     this.size -= 1
     invariant(
       this.size > 0 === this.byHash.size > 0,
@@ -89,9 +93,28 @@ export function keepsOut({ ballot, isLocked }: OpenPromise, cell: Buffer, at: nu
  * have the same time.
  */
 export function isLater(a: Buffer, aAt: number, b: Buffer, bAt: number): boolean {
-  return a.compare(b, bAt, bAt + MOMENT_BYTES, aAt, aAt + MOMENT_BYTES) > 0
+  const high = readUint32(a, aAt) - readUint32(b, bAt)
+  return high === 0 ? readUint32(a, aAt + 4) > readUint32(b, bAt + 4) : high > 0
 }
 
 export function copyOfStamp(stamps: Buffer, at: number): Buffer {
-  return Buffer.from(stamps.subarray(at, at + STAMP_BYTES))
+  return copyOf(stamps, at, at + STAMP_BYTES)
+}
+
+/** Copies short bytes without the view and the checks that `Buffer.from` would need. */
+export function copyOf(source: Buffer, from: number, to: number): Buffer {
+  const copy = Buffer.allocUnsafe(to - from)
+  if (to - from === source.length && source.length > STAMP_BYTES) copy.set(source)
+  else copyBytes(source, from, to, copy, 0)
+  return copy
+}
+
+/** Up to this length a loop is faster than a call of native code. */
+const LOOP_BYTES_MAX = 48
+
+function isSameKey(a: Buffer, b: Buffer): boolean {
+  if (a.length !== b.length) return false
+  if (a.length > LOOP_BYTES_MAX) return a.equals(b)
+  for (let i = 0; i < a.length; i += 1) if (a[i] !== b[i]) return false
+  return true
 }

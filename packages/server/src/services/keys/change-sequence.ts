@@ -45,7 +45,8 @@ export function inSequence<Result>(
         resultBytes += bytesOf(effect.result as Result)
         if (effect.next !== undefined) {
           next = effect.next
-          keyState = { ...keyState, value: next ?? undefined, changed: stamp }
+          const { fence, owner, precedence, lock } = found
+          keyState = { value: next ?? undefined, changed: stamp, fence, owner, precedence, lock }
           valueBytes += valueBytesOf(next)
         }
       } catch (error) {

@@ -1,5 +1,6 @@
 import { writeUint32 } from '@cassiopeia/protocol'
 import { inconsistent } from '../../../../replication/headers/collection'
+import { copyOf } from '../../../../replication/replica/promises'
 import { ElementKind } from './element-names'
 
 /**
@@ -35,6 +36,10 @@ export interface ListSummary {
  */
 export const ORIGIN: number = 2 ** 51
 const PART_NUMBERS = 5
+/** Enough for 53 bits. */
+const VARINT_BYTES_MAX = 8
+/** Most numbers are encoded here first, which saves a pass that finds their length. */
+const SCRATCH = Buffer.alloc(4 * 1024)
 
 /** Returns the name of the cell with a run's element number `index`. */
 export function elementName(run: Part, index: number): Buffer {
@@ -132,15 +137,17 @@ function partsIn(numbers: readonly number[], from: number, to: number): Part[] {
 
 /** Seven bits in each byte, the lowest first. Shifts would cut a number off at 32 bits. */
 function varintsOf(numbers: readonly number[]): Buffer {
-  let length = numbers.length
-  for (const number of numbers) for (let limit = 128; number >= limit; limit *= 128) length += 1
-  const bytes = Buffer.allocUnsafe(length)
+  const bytesMax = numbers.length * VARINT_BYTES_MAX
+  const bytes = bytesMax <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafe(bytesMax)
   let at = 0
-  for (let rest of numbers) {
-    for (; rest >= 128; rest = Math.floor(rest / 128)) bytes[at++] = rest | 128
+  for (let i = 0; i < numbers.length; i += 1) {
+    let large = numbers[i]!
+    for (; large >= 2 ** 30; large = Math.floor(large / 128)) bytes[at++] = large | 128
+    let rest = large | 0
+    for (; rest >= 128; rest >>= 7) bytes[at++] = rest | 128
     bytes[at++] = rest
   }
-  return bytes
+  return copyOf(bytes, 0, at)
 }
 
 function numbersIn(bytes: Buffer): number[] {
