@@ -3,97 +3,74 @@
  * run from the start and take many short turns, so this shows smaller differences than `compare`.
  *
  *   npm run bench -- versions --repository DIRECTORY [--small] [--turns 15] [--nodes 1,3]
- *     [--out bench/results/versions] [--json]
+ *     [--only set,increment] [--out bench/results/versions] [--json]
  *
  * The other version must be built in that directory. Without one, this version meets itself, which
  * shows the noise. One node gets Redis' pipelines from `redis-benchmark`, and syncs once a second.
- * Three nodes get calls from their own version's SDK, and sync each write.
+ * Three nodes get calls from their own version's SDK, and sync each write. Each work is
+ * measured once its rate has stopped rising.
  */
-const { execFile } = require('node:child_process')
 const { resolve } = require('node:path')
-const { promisify } = require('node:util')
+const { threadMicros } = require('./common/cpu-time')
 const { describeMachine } = require('./common/machine')
 const { number, table } = require('./common/markdown')
 const { NodeProcess } = require('./common/node-process')
 const { fail, machineLine, printReport, readFlags } = require('./common/report')
+const { untilSteady } = require('./common/steady')
+const { WORKS } = require('./versions/works')
 
 const ROOT = resolve(__dirname, '..')
-const VALUE = Buffer.alloc(100, 'v')
-const IN_FLIGHT = 256
-/** V8 compiles during these turns, and they write all keys. */
-const WARM_TURNS = 5
 
 const values = readFlags({
   small: { type: 'boolean', default: false },
   turns: { type: 'string', default: '15' },
   nodes: { type: 'string', default: '1,3' },
+  only: { type: 'string', default: '' },
 })
-const keys = values.small ? 1_000 : 100_000
+const size = values.small ? { keys: 1_000, turnMs: 50 } : { keys: 100_000, turnMs: 1_000 }
 const repositories = [ROOT, resolve(values.repository ?? ROOT)]
 
-/** A load has `turn(command)`, which returns its number of requests, and `close()`. */
-function pipelines([{ address }]) {
-  const words = `-h 127.0.0.1 -p ${address.split(':')[1]} -c 50 -P 16 -d ${VALUE.length} -q`
-  return {
-    async turn(command) {
-      const all = `${words} -r ${keys} -n ${keys} -t ${command}`
-      await promisify(execFile)('redis-benchmark', all.split(' '))
-      return keys
-    },
-    close() {},
-  }
+async function timed(nodes, load) {
+  const cpuOf = () => threadMicros(nodes.map(({ child }) => child.pid))
+  const [beganMs, before] = [performance.now(), cpuOf()]
+  const requests = await load.turn()
+  const rate = (1_000 * requests) / (performance.now() - beganMs)
+  return { micros: (cpuOf() - before) / requests, rate }
 }
 
-async function sdk(nodes, repository) {
-  const { CassioClient } = require(resolve(repository, 'packages/client'))
-  const client = new CassioClient({ contactPoints: nodes.map(({ address }) => address) })
-  await client.connect()
-  let next = 0
-  return {
-    async turn(command) {
-      const end = next + keys / WARM_TURNS
-      const call = (key) => (command === 'set' ? client.set(key, VALUE) : client.get(key))
-      const caller = async () => {
-        while (next < end) await call(`key:${next++ % keys}`)
-      }
-      await Promise.all(Array.from({ length: IN_FLIGHT }, caller))
-      return keys / WARM_TURNS
-    },
-    close: () => client.disconnect(),
-  }
-}
-
-/** Returns the microseconds of each request, as a pair for each turn. */
-async function takeTurns(clusters, loads, command) {
-  const cpuOf = (nodes) => nodes.reduce((sum, node) => sum + node.usage().cpuMicros, 0)
-  const turns = []
-  for (let turn = 0; turn < WARM_TURNS + Number(values.turns); turn += 1) {
+/** `turns` has the microseconds of a request, and `rates` the requests a second, in pairs. */
+async function takeTurns(work, clusters) {
+  const loads = await Promise.all(clusters.map((each, i) => work.open(each, repositories[i], size)))
+  const turnOf = (i) => timed(clusters[i], loads[i])
+  const warmMs = [0, 0]
+  if (!values.small) for (const i of [0, 1]) warmMs[i] = await untilSteady(() => turnOf(i))
+  const pairs = []
+  for (let turn = 0; turn < Number(values.turns); turn += 1) {
     const pair = []
-    for (const i of [turn % 2, 1 - (turn % 2)]) {
-      const before = cpuOf(clusters[i])
-      const requests = await loads[i].turn(command)
-      pair[i] = (cpuOf(clusters[i]) - before) / requests
-    }
-    turns.push(pair)
+    for (const i of [turn % 2, 1 - (turn % 2)]) pair[i] = await turnOf(i)
+    pairs.push(pair)
   }
-  return turns.slice(WARM_TURNS)
+  await Promise.all(loads.map((each) => each.close()))
+  const figures = (name) => pairs.map((pair) => pair.map((each) => each[name]))
+  const { nodes, name } = work
+  return { nodes, work: name, turns: figures('micros'), rates: figures('rate'), warmMs }
 }
 
 function measure(count) {
-  const [load, sync] = count === 1 ? [pipelines, 'periodic'] : [sdk, 'group']
+  const flags = ['--sync', count === 1 ? 'periodic' : 'group']
   const withCluster = (repository, use) =>
-    NodeProcess.use(count, { repository, flags: ['--sync', sync] }, async (nodes) => {
+    NodeProcess.use(count, { repository, flags }, async (nodes) => {
       await Promise.all(nodes.map((node) => node.start()))
       return use(nodes)
     })
+  const isChosen = ({ nodes, name }) =>
+    nodes === count && values.only.split(',').some((word) => name.includes(word))
   const compare = async (...clusters) => {
-    const loads = await Promise.all(clusters.map((nodes, i) => load(nodes, repositories[i])))
     const rows = []
-    for (const command of ['set', 'get']) {
-      const turns = await takeTurns(clusters, loads, command)
-      rows.push({ nodes: count, work: `${load.name}: ${command}`, turns })
+    for (const work of WORKS.filter(isChosen)) {
+      console.error(work.name)
+      rows.push(await takeTurns(work, clusters))
     }
-    await Promise.all(loads.map((each) => each.close()))
     return rows
   }
   return withCluster(ROOT, (ours) => withCluster(repositories[1], (other) => compare(ours, other)))
@@ -111,15 +88,25 @@ async function main() {
   const rows = []
   for (const count of values.nodes.split(',')) rows.push(...(await measure(Number(count))))
   const figures = [([ours]) => ours, ([, other]) => other, ([ours, other]) => ours / other]
-  const cells = ({ nodes, work, turns }) => [
+  const cells = ({ nodes, work }, pairs) => [
     ...[work, `${nodes}`],
-    ...figures.map((figure) => quartiles(turns.map(figure))),
+    ...figures.map((figure) => quartiles(pairs.map(figure))),
+  ]
+  const head = ['work', 'nodes', `this version, ${versions[0]}`, versions[1], 'ratio']
+  const rateCells = (row) => [
+    ...cells(row, row.rates),
+    row.warmMs.map((ms) => Math.round(ms / 1_000)).join('; '),
   ]
   const parts = [
     '# Beside another version',
     `\`npm run bench -- versions --repository DIRECTORY\`. ${machineLine(machine)}.`,
     `Processor time of all nodes for a request, in µs: medians and quartiles of ${values.turns} turns.`,
-    table(['work', 'nodes', ...versions, 'ratio'], rows.map(cells)),
+    table(
+      head,
+      rows.map((row) => cells(row, row.turns)),
+    ),
+    'Requests a second, and the seconds of load until each version had that rate. A work finds the nodes as the one before has left them.',
+    table([...head, 'warm after'], rows.map(rateCells)),
   ]
   printReport(values, `${parts.join('\n\n')}\n`, { machine, versions, rows })
 }

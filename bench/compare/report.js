@@ -9,6 +9,7 @@ const FIGURES = [
     title: 'for each call: µs of CPU of the servers, bytes of network',
     names: ['cpuMicros', 'networkBytes'],
   },
+  { title: 'seconds of load until that rate', names: ['warmSeconds'], unit: 's' },
   { title: 'milliseconds', names: ['ms'], unit: 'ms' },
   { title: 'resident memory of the servers', names: ['memoryMb'], unit: 'MB' },
   { title: 'count', names: ['count'] },

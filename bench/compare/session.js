@@ -7,6 +7,7 @@ const { readdirSync } = require('node:fs')
 const { join } = require('node:path')
 const { redisBenchmark } = require('./redis-benchmark')
 const { cpuMicros, networkBytes, residentBytes } = require('./usage')
+const { untilSteady } = require('../common/steady')
 const { pinned, respRequest } = require('../peers/launch')
 
 const DRIVER = join(__dirname, 'driver.js')
@@ -19,12 +20,15 @@ const FILL_DEPTH = 16
 const WARMING_GETS = 3
 /** Shares of the time that a run should last, from which on it counts. */
 const LASTING_SHARE = 0.6
+const WARMING_TURN_MS = 1_500
 const OPERATIONS_STEP_MAX = 8
 const TABLES_WATCHED_MS = 100
 /** Of smaller values, bytes a second say nothing that calls a second do not. */
 const LARGE_BYTES = 10 * 1_024
 
 class Session {
+  warmKinds = new Set()
+
   /**
    * @param running what the peer's `start` has returned
    * @param settings as `settings.js` makes them
@@ -129,15 +133,25 @@ class Session {
   /** As many calls as `inFlight` callers can make that each wait for their answer. */
   closedLoop(title, { reads, choice, ms = this.settings.measureMs }) {
     const { inFlight } = this
-    return this.measure(title, () => this.ask('closed', { reads, choice, inFlight, ms }))
+    const task = { reads, choice, inFlight, ms }
+    // A mix needs only the code of its sets and gets.
+    const isMix = reads > 0 && reads < 1
+    return this.measureWarm(title, isMix ? undefined : `reads ${reads}`, 'closed', task)
   }
 
   /** `call` 'increment', 'lock' or 'transfer', on so many keys by so many callers. */
-  async atomic(title, { call, ofKeys, inFlight = this.inFlight }) {
+  atomic(title, { call, ofKeys, inFlight = this.inFlight }) {
     const task = { call, ofKeys, inFlight, ms: this.settings.measureMs }
-    // Sets and gets have not warmed up what these calls need.
-    if (!this.settings.small) await this.ask('atomic', task)
-    return this.measure(title, () => this.ask('atomic', task))
+    return this.measureWarm(title, `${call} ${ofKeys} ${inFlight}`, 'atomic', task)
+  }
+
+  /** The first workload of each `kind` runs until its rate is steady, and reports how long that took. */
+  async measureWarm(title, kind, type, task) {
+    const isCold = kind !== undefined && !this.warmKinds.has(kind) && !this.settings.small
+    this.warmKinds.add(kind)
+    const turn = () => this.ask(type, { ...task, ms: Math.min(task.ms, WARMING_TURN_MS) })
+    const warmSeconds = isCold ? Math.round((await untilSteady(turn)) / 1_000) : undefined
+    return this.measure(title, async () => ({ ...(await this.ask(type, task)), warmSeconds }))
   }
 
   /**

@@ -10,7 +10,7 @@ const PEER_NAMES = Object.keys(PEERS).filter((name) => name !== 'checkout')
 
 const HELP = `Cassiopeia beside Redis, etcd, Apache Cassandra, and what Node can do in memory.
 
-  npm run bench -- compare                   everything that is here; half an hour
+  npm run bench -- compare                   everything that is here; over an hour
   npm run bench -- compare --small           a minute or two: does it run? Its figures mean nothing
   npm run bench -- compare --only one-node --systems cassio,redis
 

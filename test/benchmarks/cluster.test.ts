@@ -260,5 +260,7 @@ deepTest('benchmarks: versions, small: each turn has a figure for both clusters'
   const flags = ['--small', '--nodes', '3', '--turns', '1', '--json']
   const { rows } = JSON.parse(run('bench/versions.js', ...flags))
   const turns = [[expect.any(Number), expect.any(Number)]]
-  expect(rows).toEqual(['sdk: set', 'sdk: get'].map((work) => ({ nodes: 3, work, turns })))
+  const atomic = ['increment', 'transaction'].flatMap((name) => [name, `${name}, one at a time`])
+  const works = [...['set', 'get', ...atomic].map((name) => `sdk: ${name}`), 'bullmq: job']
+  expect(rows).toMatchObject(works.map((work) => ({ nodes: 3, work, turns, rates: turns })))
 })

@@ -1,0 +1,104 @@
+/**
+ * The works of `bench/versions.js`. `open(nodes, repository, size)` returns a load, whose `turn()`
+ * resolves to its number of requests.
+ */
+const { execFile } = require('node:child_process')
+const { resolve } = require('node:path')
+const { promisify } = require('node:util')
+const { connectionTo } = require('../queues/bullmq')
+
+const VALUE = Buffer.alloc(100, 'v')
+
+/** @param before A command that each turn begins with. */
+function pipelines(command, share, before) {
+  const open = async ([{ address }], _, { keys }) => {
+    const at = `-h 127.0.0.1 -p ${address.split(':')[1]}`
+    const run = (program, words) => promisify(execFile)(program, `${at} ${words}`.split(' '))
+    const load = (name, count) =>
+      run('redis-benchmark', `-c 50 -P 16 -d ${VALUE.length} -q -r ${keys} -n ${count} -t ${name}`)
+    if (command === 'get') await load('set', 5 * keys)
+    const turn = async () => {
+      if (before !== undefined) await run('redis-cli', before)
+      await load(command, share * keys)
+      return share * keys
+    }
+    return { turn, close() {} }
+  }
+  return { name: `pipelines: ${command}`, nodes: 1, open }
+}
+
+/** Calls until the turn's time is up. @returns the number of calls. */
+async function callFor(turnMs, inFlight, call) {
+  const endMs = performance.now() + turnMs
+  let count = 0
+  const caller = async () => {
+    for (; performance.now() < endMs; count += 1) await call()
+  }
+  await Promise.all(Array.from({ length: inFlight }, caller))
+  return count
+}
+
+const SDK_CALLS = {
+  set: (client, n) => client.set(`key:${n}`, VALUE),
+  get: (client, n) => client.get(`key:${n}`),
+  increment: (client, n) => client.increment(`counter:${n}`),
+  transaction: (client, n) =>
+    client.transaction(async (keys) => {
+      const names = [`from:${n}`, `to:${n}`]
+      const [from = 0, to = 0] = await Promise.all(names.map((name) => keys.get(name)))
+      keys.set(names[0], from - 1)
+      keys.set(names[1], to + 1)
+    }),
+}
+
+function sdk(command, inFlight) {
+  const open = async (nodes, repository, { keys, turnMs }) => {
+    const { CassioClient } = require(resolve(repository, 'packages/client'))
+    const contactPoints = nodes.map(({ address }) => address)
+    const client = new CassioClient({ contactPoints, timeoutMs: 30_000 })
+    await client.connect()
+    if (command === 'get') {
+      await client.setMany(Array.from({ length: keys }, (_, n) => [`key:${n}`, VALUE]))
+    }
+    let next = 0
+    const call = () => SDK_CALLS[command](client, next++ % keys)
+    return { turn: () => callFor(turnMs, inFlight, call), close: () => client.disconnect() }
+  }
+  return { name: `sdk: ${command}${inFlight === 1 ? ', one at a time' : ''}`, nodes: 3, open }
+}
+
+async function bullmq([{ address }], _, { turnMs }) {
+  const { Queue, Worker } = require('bullmq')
+  const connection = connectionTo(address)
+  const queue = new Queue('versions', { connection })
+  const waiting = new Map()
+  const worker = new Worker('versions', async () => {}, { connection, concurrency: 10 })
+  worker.on('completed', ({ data }) => waiting.get(data.n)())
+  let next = 0
+  const job = async () => {
+    const n = next++
+    const done = new Promise((resolve) => waiting.set(n, resolve))
+    await Promise.all([queue.add('job', { n }, { removeOnComplete: true }), done])
+    waiting.delete(n)
+  }
+  return {
+    turn: () => callFor(turnMs, 20, job),
+    close: () => Promise.all([worker.close(true), queue.close()]),
+  }
+}
+
+const WORKS = [
+  pipelines('set', 2),
+  pipelines('get', 2),
+  pipelines('incr', 0.5),
+  pipelines('lpush', 0.1, 'del mylist'),
+  sdk('set', 256),
+  sdk('get', 256),
+  sdk('increment', 64),
+  sdk('increment', 1),
+  sdk('transaction', 64),
+  sdk('transaction', 1),
+  { name: 'bullmq: job', nodes: 3, open: bullmq },
+]
+
+module.exports = { WORKS }
