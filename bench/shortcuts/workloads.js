@@ -216,18 +216,10 @@ const WORKLOADS = {
       return loop(24, (_, caller) => clients[caller % 6].increment('n'))
     },
   },
-  'paxos.peer-batches': bySdk(
-    'increment of many keys',
-    { nodes: 3, callers: 256 },
-    (client, serial) => client.increment(`n${serial % 10_000}`),
-  ),
   'paxos.sole-replica': bySdk(
     'increment of many keys',
     { nodes: 1, callers: 64 },
     (client, serial) => client.increment(`n${serial % 10_000}`),
-  ),
-  'paxos.spare-replicas': byRedis('INCR of one key', { nodes: 3, callers: 1 }, (redis) =>
-    redis.incr('n'),
   ),
   'transactions.batches': hotScript(false),
   'transactions.pass-on': hotScript(true),

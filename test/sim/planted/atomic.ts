@@ -13,11 +13,15 @@ import {
 } from '../../../packages/server/src/replication/coordinator/write-core'
 import type { Task } from '../../../packages/server/src/replication/paxos/advance'
 import { type LastCell, LastCells } from '../../../packages/server/src/replication/paxos/last-cells'
-import { Tally } from '../../../packages/server/src/replication/paxos/round'
+import { Tally } from '../../../packages/server/src/replication/paxos/phase'
 import { SerialCoordinator } from '../../../packages/server/src/replication/paxos/serial-coordinator'
-import type { SerialAccept } from '../../../packages/server/src/replication/paxos/serial-peer'
 import { SerialReplica } from '../../../packages/server/src/replication/paxos/serial-replica'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
+import {
+  type Step,
+  type StepSink,
+  TAKEN,
+} from '../../../packages/server/src/replication/paxos/step'
 import { MovedPromises } from '../../../packages/server/src/replication/repair/moved-promises'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { PromiseLog } from '../../../packages/server/src/replication/replica/promise-log'
@@ -124,9 +128,11 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
         SerialReplica,
         'accept',
         (accept) =>
-          async function (this: SerialReplica, call: SerialAccept) {
-            const { changed } = serialRecordOf(call.cell, 0)
-            return changed === stampText(call.cell, CELL_STAMP_AT) ? accept.call(this, call) : {}
+          function (this: SerialReplica, step: Step, hash: number, sink: StepSink, token: number) {
+            const isChange =
+              serialRecordOf(step.cell!, 0).changed === stampText(step.cell!, CELL_STAMP_AT)
+            if (isChange) accept.call(this, step, hash, sink, token)
+            else sink.onAnswer(token, TAKEN)
           },
       ),
   },

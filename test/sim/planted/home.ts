@@ -57,13 +57,12 @@ export const HOME_BUGS: readonly PlantedBug[] = [
         (electorate) =>
           function (this: SerialService, ...args: unknown[]) {
             const found = electorate.apply(this, args)
-            const { peer } = found.replicas[0]
-            const accept = peer.accept.bind(peer)
-            peer.accept = (call: { cell: Buffer; parent: string }) => {
-              found.onDecided?.(call.cell, call.parent)
-              return accept(call)
+            const [first, ...others] = found.replicas
+            const send = (step: { cell?: Buffer; parent: string }, ...rest: unknown[]) => {
+              if (step.cell !== undefined) found.onDecided?.(step.cell, step.parent)
+              first.send(step, ...rest)
             }
-            return found
+            return { ...found, replicas: [{ ...first, send }, ...others] }
           },
       ),
   },

@@ -5,7 +5,7 @@ import { BusyReplicas } from '../../../packages/server/src/replication/coordinat
 import { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
 import { RequestGate } from '../../../packages/server/src/replication/coordinator/request-gate'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
-import { PeerBatches } from '../../../packages/server/src/replication/paxos/peer-batches'
+import { StepSender } from '../../../packages/server/src/replication/paxos/step-sender'
 import { AtomicShare } from '../../../packages/server/src/replication/replica/atomic-share'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
@@ -134,16 +134,16 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
-    suites: ['packages/server/test/replication/paxos/peer-batches'],
+    suites: ['packages/server/test/replication/paxos/step-sender'],
     name: 'rounds send cells to a link that is full',
     tests: 'link is nearly full',
     plant: () =>
       replace(
-        PeerBatches,
-        'callNow',
-        (callNow) =>
-          function (this: PeerBatches, peer: unknown, call: unknown, _: number, timeoutMs: number) {
-            return callNow.call(this, peer, call, 0, timeoutMs)
+        StepSender,
+        'refusalOf',
+        (refusalOf) =>
+          function (this: StepSender, peer: unknown) {
+            return refusalOf.call(this, peer, 0)
           },
       ),
   },

@@ -51,6 +51,8 @@ export const FeatureLevel = Object.freeze({
   leaseOwners: 6,
   /** A damaged replica that is alone in its group hands over what it can read, and is rebuilt. */
   salvage: 6,
+  /** The steps of Paxos travel as STEP, and not as calls. */
+  paxosSteps: 6,
 })
 
 /** The highest level that this release supports. */

@@ -67,6 +67,9 @@ export const MessageType = Object.freeze({
   RELAY: 42,
   /** u16 seat, then the WRITE_ACK of that replica. */
   RELAY_ACK: 43,
+  /** From feature level 6 on: a step of Paxos. Answered by STEP_ACK or FAULT. */
+  STEP: 44,
+  STEP_ACK: 45,
 })
 
 /**

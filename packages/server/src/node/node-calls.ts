@@ -42,7 +42,7 @@ import type { RespGateway } from '../protocols/redis/resp-gateway'
 import { Explainer, parseKey } from '../replication/coordinator/explainer'
 import { epochIn, type KeyspaceRules } from '../replication/coordinator/keyspace-rules'
 import { Scanner } from '../replication/coordinator/scanner'
-import { serveTogether } from '../replication/paxos/peer-batches'
+import { serveTogether } from '../replication/paxos/compat/served-batches'
 import { readDecided } from '../replication/paxos/read-decided'
 import type { SerialService } from '../replication/paxos/serial-service'
 import type { RepairService } from '../replication/repair/repair-service'
@@ -102,6 +102,7 @@ export class NodeCalls {
 
   constructor(private readonly parts: NodeCallsParts) {
     const { store, calls, repair, node, serial } = parts
+    serial.steps.catchUp = (epoch) => parts.membership.reach(epoch, CATCH_UP_MS)
     this.maps = new MapCall(parts)
     this.explainer = new Explainer(store, calls, repair, node)
     const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
@@ -366,7 +367,9 @@ export class NodeCalls {
     const answer =
       answerPage(store, method, params, this.parts.pageBytes) ??
       repair.serve(view, method, params, from) ??
-      serial.serve(view, method, params)
+      (method.startsWith('serial-')
+        ? loadSerialCalls().serveCall(serial.steps, method, params)
+        : undefined)
     if (answer !== undefined) return answer
     if (method === 'move-fences') return answerCutoffs(repair.state.cutoffs, view, params)
     return method === 'vote' ? this.explainer.vote(view, parseKey(params)) : unknownMethod(method)
@@ -442,6 +445,10 @@ function describeChange(method: string, params: unknown): string | undefined {
 
 function loadDiagnostics(): typeof import('../services/diagnostics/diagnostics') {
   return require('../services/diagnostics/diagnostics')
+}
+
+function loadSerialCalls(): typeof import('../replication/paxos/compat/serial-calls') {
+  return require('../replication/paxos/compat/serial-calls')
 }
 
 function loadStageCall(): typeof import('../services/collections/stage-call') {

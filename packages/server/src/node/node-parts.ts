@@ -1,4 +1,4 @@
-import { type Logger, nodePortsWithHttp, type Ports, tuningOf } from '@cassiopeia/env'
+import { type Logger, nodePortsWithHttp, type Ports } from '@cassiopeia/env'
 import { partitionOf, partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
@@ -275,7 +275,7 @@ async function openParts(
     const path = `${dataDirectory}/promises`
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
     const isSynced = settings.sync === 'group'
-    const log = await PromiseLog.open(disk, path, local.promises, isSynced, inline, tuningOf(ports))
+    const log = await PromiseLog.open(disk, path, local.promises, isSynced, inline, ports)
     await restoreLocks(store, local.promises)
     local.purges = purges
     local.atomicShare = new AtomicShare(pendingBytesFor(settings.memoryBytesMax))

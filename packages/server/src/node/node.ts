@@ -245,10 +245,11 @@ export class Node implements AcceptorOwner, MembershipOwner {
   private openSession(link: Link, hello: Hello, login: Login | undefined): LinkOwner {
     if (hello.role === 'peer') {
       const { replica, relay, membership, gossipService: gossip, nodeCalls: calls } = this.services
-      const { time } = this.parts
+      const { time, serial } = this.parts
       this.services.peerCertificates?.onCalled(hello.address!, link.connection.channel)
       link.traffic = this.parts.peerTraffic.of(hello.nodeId!)
-      return new PeerSession(link, hello, { replica, relay, membership, gossip, time, calls })
+      const parts = { replica, relay, steps: serial.steps, membership, gossip, time, calls }
+      return new PeerSession(link, hello, parts)
     }
     const caller = login ?? this.access.rootLogin(originOf('native', link.connection))
     const session = new ClientSession(link, this.context, hello, caller, (gone) => {
@@ -342,7 +343,11 @@ export class Node implements AcceptorOwner, MembershipOwner {
       if (this.coordinator.onWriteAck(member, buffer, from, to)) return
       this.services.relay.onWriteAck(member, buffer, from, to)
     } else if (type === MessageType.READ_ACK) this.coordinator.onReadAck(member, buffer, from, to)
-    else if (type === MessageType.RESULT || type === MessageType.FAULT) {
+    else if (type === MessageType.STEP_ACK) {
+      this.parts.serial.sender.onMessage(peer, type, buffer, from, to)
+    } else if (type === MessageType.RESULT || type === MessageType.FAULT) {
+      if (type === MessageType.FAULT)
+        this.parts.serial.sender.onMessage(peer, type, buffer, from, to)
       this.parts.calls.onAnswer(peer, type, buffer.subarray(from, to))
     } else if (type === MessageType.RELAY_ACK && to - from > SEAT_BYTES) {
       const seat = buffer.readUInt16BE(from)
@@ -354,6 +359,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   onPeerLost(peer: PeerLink): void {
     this.parts.tracing?.onPeerLost(peer)
     this.parts.calls.onPeerLost(peer)
+    this.parts.serial.sender.onPeerLost(peer)
     this.services.redis.remoteSubscribers.onPeerLost(peer)
     if (peer.member < 0) return
     this.coordinator.onPeerLost(peer.member)

@@ -21,7 +21,7 @@ import { filesSettingOf, filesViolations } from './files-options'
 import { MEMBERS_MAX } from './members-max'
 import { MEMTABLE_BYTES, type MemoryPlan, planMemory, STORE_BYTES } from './memory-plan'
 import { schemeViolations } from './scheme-options'
-import { SHORTCUTS } from './shortcuts'
+import { FORMER_SHORTCUTS, SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
 import { type TraceOptions, traceViolations } from './trace-options'
 
@@ -986,7 +986,7 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
     violations.push('secretsAlso needs a secret')
   }
   for (const name of parsed.shortcutsOff ?? []) {
-    if (SHORTCUTS.some((each) => each === name)) continue
+    if (SHORTCUTS.some((each) => each === name) || FORMER_SHORTCUTS.includes(name)) continue
     violations.push(`shortcutsOff: there is no shortcut '${name}', only ${SHORTCUTS.join(', ')}`)
   }
   if (parsed.auditLog === undefined && parsed.auditPrefixes !== undefined) {

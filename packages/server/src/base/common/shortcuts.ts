@@ -17,9 +17,7 @@ export const SHORTCUTS = [
   'paxos.immediate-changes',
   'paxos.known-cells',
   'paxos.leaders',
-  'paxos.peer-batches',
   'paxos.sole-replica',
-  'paxos.spare-replicas',
 
   // Transactions
   'transactions.batches',
@@ -50,6 +48,9 @@ export const SHORTCUTS = [
   'moves.copy',
   'moves.sums',
 ] as const
+
+/** Shortcuts of earlier releases. `shortcutsOff` accepts their names, which have no effect. */
+export const FORMER_SHORTCUTS: readonly string[] = ['paxos.peer-batches', 'paxos.spare-replicas']
 
 export type Shortcut = (typeof SHORTCUTS)[number]
 

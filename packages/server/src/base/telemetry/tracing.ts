@@ -39,7 +39,7 @@ export interface Span extends TraceContext {
 }
 
 /** One span for each traced request that takes part in a step. */
-export interface Step {
+export interface TracedStep {
   /** The first of the spans. */
   readonly span: Span
   end(attributes?: SpanAttributes): void
@@ -75,7 +75,7 @@ export interface Tracing {
    * Begins a step of all requests whose spans these keys carry. The keys carry the step's spans
    * until it ends. @returns undefined if none is traced.
    */
-  step(name: string, keys: Iterable<Buffer>): Step | undefined
+  step(name: string, keys: Iterable<Buffer>): TracedStep | undefined
   /**
    * Records a step that a request has shared with others, and that has just ended.
    * @param lead The span that has the step's children, if any.
@@ -95,7 +95,7 @@ export interface Tracing {
     sequence: number,
     deadlineMs: number,
   ): void
-  /** The same for a CALL. */
+  /** The same for a CALL or a STEP. */
   onPeerCall(
     peer: TracedPeer,
     id: number,

@@ -46,8 +46,7 @@ export class PeerCalls {
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (peer?.isUsable !== true) throw notConnected(peer)
-      this.lastId = (this.lastId + 1) >>> 0
-      const id = this.lastId
+      const id = this.newId()
       const deadlineMs = this.time.nowMs + timeoutMs
       const body = encodeCall(id, 0, method, params)
       const isTaken = peer.whenOpen(body.length, () => {
@@ -59,15 +58,16 @@ export class PeerCalls {
       if (!isTaken) throw notConnected(peer)
       const timer = this.timers.after(timeoutMs, () => {
         this.pending.delete(id)
-        reject(
-          new CassioError(
-            'CASSIO_TIMEOUT',
-            `${peer.name}: no answer in ${formatDuration(timeoutMs)}`,
-          ),
-        )
+        reject(callFailures.late(peer, timeoutMs))
       })
       this.pending.set(id, { peer, timer, resolve, reject })
     })
+  }
+
+  /** Returns an id for a call, or for another request that FAULT may answer. */
+  newId(): number {
+    this.lastId = (this.lastId + 1) >>> 0
+    return this.lastId
   }
 
   /** Handles RESULT or FAULT from a peer. */
@@ -90,14 +90,14 @@ export class PeerCalls {
     for (const [id, call] of this.pending) {
       if (call.peer !== peer) continue
       this.forget(id, call)
-      call.reject(new CassioError('CASSIO_CONNECTION', `${peer.name}: the connection was lost`))
+      call.reject(callFailures.lost(peer))
     }
   }
 
   close(): void {
     for (const [id, call] of this.pending) {
       this.forget(id, call)
-      call.reject(new CassioError('CASSIO_CLOSED', 'the node is stopping'))
+      call.reject(callFailures.closed())
     }
   }
 
@@ -107,7 +107,16 @@ export class PeerCalls {
   }
 }
 
-function notConnected(peer: PeerLink | undefined): CassioError {
+/** The errors of a request that another node has not answered. */
+export const callFailures = Object.freeze({
+  late: ({ name }: PeerLink, timeoutMs: number): CassioError =>
+    new CassioError('CASSIO_TIMEOUT', `${name}: no answer in ${formatDuration(timeoutMs)}`),
+  lost: ({ name }: PeerLink): CassioError =>
+    new CassioError('CASSIO_CONNECTION', `${name}: the connection was lost`),
+  closed: (): CassioError => new CassioError('CASSIO_CLOSED', 'the node is stopping'),
+})
+
+export function notConnected(peer: PeerLink | undefined): CassioError {
   const message = `${peer?.name ?? 'the node'}: not connected`
   return peer?.lastError ?? new CassioError('CASSIO_CONNECTION', message)
 }

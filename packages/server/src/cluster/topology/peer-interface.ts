@@ -67,7 +67,6 @@ export class PeerInterface<Peer extends object> {
     private readonly methods: PeerMethods<Peer>,
     private readonly malformed = 'the call is malformed',
   ) {
-    // The classes are created once, because every atomic operation creates objects of them.
     class Remote {
       constructor(
         readonly calls: PeerCalls,
@@ -170,17 +169,27 @@ export function fieldsOf<Shape>(value: unknown): Partial<Shape> {
 
 /** @throws CassioError CASSIO_STALE_MAP if a partition's replicas have changed since the epoch. */
 export function checkReplicas(
-  { map }: ClusterView,
+  view: ClusterView,
   epoch: number,
   partitions: readonly number[],
 ): void {
+  for (const partition of partitions) {
+    const error = staleMapError(view, epoch, partition)
+    if (error !== undefined) throw error
+  }
+}
+
+/** The error of `checkReplicas` for one partition, if there is one. */
+export function staleMapError(
+  { map }: ClusterView,
+  epoch: number,
+  partition: number,
+): CassioError | undefined {
   // The last blocks vanish when their keyspaces are purged.
-  const lastEpoch = map.keyspacesCreated === undefined ? 0 : map.epoch
-  const versionOf = (partition: number) => map.versions[partition] ?? lastEpoch
-  const moved = partitions.find((each) => versionOf(each) > epoch)
-  if (moved === undefined) return
-  const message = `partition ${moved} has other replicas since epoch ${versionOf(moved)}`
-  throw new CassioError('CASSIO_STALE_MAP', message)
+  const version = map.versions[partition] ?? (map.keyspacesCreated === undefined ? 0 : map.epoch)
+  if (!(version > epoch)) return undefined
+  const message = `partition ${partition} has other replicas since epoch ${version}`
+  return new CassioError('CASSIO_STALE_MAP', message)
 }
 
 function partitionsOf({ partition, partitions = [partition!] }: Named): readonly number[] {

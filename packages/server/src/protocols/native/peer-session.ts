@@ -3,6 +3,7 @@ import type { Link, LinkOwner } from '../../base/transport/link'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { GossipSender, GossipService } from '../../cluster/gossip/gossip-service'
 import type { Membership } from '../../cluster/topology/membership'
+import { StepAnswers, type StepService } from '../../replication/paxos/step-service'
 import type { ReplicaService } from '../../replication/replica/replica-service'
 import type { WriteRelay } from '../../replication/replica/write-relay'
 import { answerCall } from './answer-call'
@@ -11,6 +12,7 @@ import { answerCall } from './answer-call'
 export interface PeerSessionParts {
   readonly replica: ReplicaService
   readonly relay: WriteRelay
+  readonly steps: StepService
   readonly membership: Membership
   readonly gossip: GossipService
   readonly time: LoopTime
@@ -35,6 +37,7 @@ export class PeerSession implements LinkOwner, GossipSender {
   readonly generation: number
   readonly sinceMs: number
   hasAsked = false
+  private readonly stepAnswers: StepAnswers
 
   constructor(
     private readonly link: Link,
@@ -45,6 +48,7 @@ export class PeerSession implements LinkOwner, GossipSender {
     this.nodeId = hello.nodeId!
     this.generation = hello.generation!
     this.sinceMs = parts.time.nowMs
+    this.stepAnswers = new StepAnswers(link)
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
@@ -53,6 +57,8 @@ export class PeerSession implements LinkOwner, GossipSender {
       this.parts.replica.onWriteRequest(this.link, buffer, from, to)
     } else if (type === MessageType.READ) {
       this.parts.replica.onReadRequest(this.link, buffer, from, to)
+    } else if (type === MessageType.STEP) {
+      this.parts.steps.onRequest(this.stepAnswers, buffer, from, to)
     } else if (type === MessageType.MUTATE) {
       this.parts.replica.onMutateRequest(this.link, buffer, from, to)
     } else if (type === MessageType.SLICE) {

@@ -1,6 +1,8 @@
 import { backoffMs, sleep, type Timers, within } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { ask, type Electorate } from './round'
+import type { Electorate } from './electorate'
+import { askQuorum } from './phase'
+import { askReplica, Step, StepKind } from './step'
 
 /** The pause between two polls begins at the first value, and doubles up to the second. */
 const REST_MS_MIN = 2
@@ -46,11 +48,10 @@ async function haveEnough(
   parts: AwaitReplicasParts,
 ) {
   const electorate = parts.electorate()
-  const { epoch, partition, spares } = electorate
-  spares?.hurry()
-  const { isReached } = await ask(electorate, { patience: async () => {} }, async (peer) => {
-    const { cell } = await peer.look({ epoch, partition, key })
-    if (cell !== undefined && isNewEnough(cell)) return undefined
+  const look = new Step(StepKind.look, electorate.epoch, electorate.partition, key)
+  const { isReached } = await askQuorum(electorate, async (replica) => {
+    const { cell } = await askReplica(replica, look)
+    if (cell !== undefined && isNewEnough(cell)) return
     throw new CassioError('CASSIO_FAILED', 'the replica has an older cell')
   })
   return isReached

@@ -5,22 +5,18 @@ import {
   HEADER_KIND,
   isLocked,
   KeyMap,
-  MALFORMED_COMMAND,
   replicaBits,
   type StampText,
   versionOf,
 } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { PeerInterface } from '../../cluster/topology/peer-interface'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 import type { Hints } from '../hints/hints'
 import { keepHints } from '../hints/missed-writes'
 import { chooseReceiver } from '../replica/relay-channel'
 import { electorsOf } from './home-replicas'
 import type { PaxosTuning } from './paxos-tuning'
-import { ANSWER_MS, isCell, isParent } from './serial-calls'
-import type { PaxosAcceptor, SerialAccept } from './serial-peer'
+import { type Acceptor, askReplica, type Step, StepKind, stepWith } from './step'
 
 /**
  * Sends decided cells to the replicas outside the home. They take no part in rounds, so each atomic
@@ -40,36 +36,23 @@ import type { PaxosAcceptor, SerialAccept } from './serial-peer'
 /** Cells are sent early once they have this many bytes together. */
 const BYTES_MAX = 4 * 1024 * 1024
 
-interface SpreadPeer {
-  /** Has a replica take a decided cell, and pass it on within its datacenter. */
-  spread(call: SerialAccept): Promise<unknown>
-}
-
-export const SPREAD_PEERS = new PeerInterface<SpreadPeer>(
-  {
-    spread: {
-      method: 'serial-spread',
-      timeoutMs: ANSWER_MS,
-      isCall: ({ cell, parent }) => isCell(cell) && isParent(parent),
-    },
-  },
-  MALFORMED_COMMAND,
-)
-
 export interface CellSpreaderParts {
   readonly view: () => ClusterView
-  readonly acceptorAt: (view: ClusterView, seat: number) => PaxosAcceptor
-  readonly calls: Pick<PeerCalls, 'call'>
+  readonly acceptorAt: (view: ClusterView, seat: number) => Acceptor
   readonly hints: Pick<Hints, 'keep'>
   readonly timers: Timers
   readonly time: { refresh(): number }
   readonly tuning: PaxosTuning
 }
 
-type Waiting = Pick<SerialAccept, 'partition' | 'cell' | 'parent'>
+interface Waiting {
+  readonly partition: number
+  readonly cell: Buffer
+  readonly parent: StampText | undefined
+}
 
 /** See the top of this file. */
-export class CellSpreader implements SpreadPeer {
+export class CellSpreader {
   /** By the key's bytes as latin1. */
   private readonly waiting = new KeyMap<Waiting>()
   private bytes = 0
@@ -84,7 +67,7 @@ export class CellSpreader implements SpreadPeer {
     return this.waiting.size + this.sending
   }
 
-  /** @param cell Must be decided. @param parent See `SerialAccept`. */
+  /** @param cell Must be decided. @param parent See `Step`. */
   add(partition: number, cell: Buffer, parent: StampText | undefined): void {
     if (isLocked(cell, 0)) return
     const name = cellKey(cell, 0).toString('latin1')
@@ -93,26 +76,23 @@ export class CellSpreader implements SpreadPeer {
     // If only the replaced cell has changed the key, watches must still learn of that change.
     const isSame = earlier !== undefined && parent === versionOf(cell, 0)
     this.waiting.set(name, { partition, cell, parent: isSame ? earlier.parent : parent })
-    const { heldCalls, holdMs } = this.parts.tuning
-    if (this.closed || this.waiting.size > heldCalls || this.bytes > BYTES_MAX) this.sendAll()
+    const { heldCells, holdMs } = this.parts.tuning
+    if (this.closed || this.waiting.size > heldCells || this.bytes > BYTES_MAX) this.sendAll()
     else if (cellKind(cell, 0) === HEADER_KIND) this.sendNow([name])
     else this.timer ??= this.parts.timers.after(holdMs, () => this.sendAll())
   }
 
   /** Resolves once one replica of this node's datacenter has the cell. */
-  spread(call: SerialAccept): Promise<unknown> {
+  spread(call: Step): Promise<unknown> {
     const view = this.parts.view()
-    const seats = this.outsideOf(view, call.partition).get(view.ownDatacenter) ?? []
     const { partition, cell, parent } = call
-    const accept = { epoch: view.map.epoch, partition, cell, parent }
+    const seats = this.outsideOf(view, partition).get(view.ownDatacenter) ?? []
+    const accept = stepWith(StepKind.accept, { epoch: view.map.epoch, partition }, cell!, parent)
     const taken = seats.map((seat) =>
-      this.parts
-        .acceptorAt(view, seat)
-        .accept(accept)
-        .catch((error) => {
-          this.keepHints(view, [seat], call)
-          throw error
-        }),
+      askReplica(this.parts.acceptorAt(view, seat), accept).catch((error) => {
+        this.keepHints(view, [seat], call)
+        throw error
+      }),
     )
     return Promise.any(taken).then(
       () => null,
@@ -140,22 +120,23 @@ export class CellSpreader implements SpreadPeer {
       const each = this.waiting.get(name)!
       this.waiting.delete(name)
       this.bytes -= each.cell.length
-      const call = { ...each, epoch: view.map.epoch }
+      const place = { epoch: view.map.epoch, partition: each.partition }
+      const call = stepWith(StepKind.spread, place, each.cell, each.parent)
       for (const seats of this.outsideOf(view, each.partition).values()) {
         void this.send(view, seats, call)
       }
     }
   }
 
-  private async send(view: ClusterView, seats: readonly number[], call: SerialAccept) {
-    const hasSpace = (seat: number) => view.peers[seat]?.hasBudgetFor(call.cell.length) === true
+  private async send(view: ClusterView, seats: readonly number[], call: Step) {
+    const hasSpace = (seat: number) => view.peers[seat]?.hasBudgetFor(call.cell!.length) === true
     const live = seats.filter((seat) => view.isLive(seat) && hasSpace(seat))
     const first = live.length === 0 ? undefined : chooseReceiver(live, call.partition)
     this.sending += 1
     try {
       if (view.datacenterOf(seats[0]!) === view.ownDatacenter) await this.spread(call)
       else if (first === undefined || this.closed) this.keepHints(view, seats, call)
-      else await SPREAD_PEERS.remote(this.parts.calls, view.peers[first]).spread(call)
+      else await askReplica(this.parts.acceptorAt(view, first), call)
     } catch {
       if (!seats.includes(view.ownIndex)) this.keepHints(view, seats, call)
     } finally {
@@ -163,10 +144,10 @@ export class CellSpreader implements SpreadPeer {
     }
   }
 
-  private keepHints(view: ClusterView, seats: readonly number[], { partition, cell }: Waiting) {
+  private keepHints(view: ClusterView, seats: readonly number[], { partition, cell }: Step) {
     const row = view.rowOf(partition)
     const missed = replicaBits(row.targets, (seat) => seats.includes(seat))
-    keepHints(this.parts.hints, { view, row, partition, missed, holding: 0 }, cell, 0)
+    keepHints(this.parts.hints, { view, row, partition, missed, holding: 0 }, cell!, 0)
   }
 
   /** Returns the replicas that take no part in rounds, by datacenter. */

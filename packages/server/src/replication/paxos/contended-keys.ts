@@ -2,7 +2,7 @@ import type { Tuning } from '@cassiopeia/env'
 import { STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 
 /**
- * Keys share a slot by their hash, so a key may count as contended or busy because another one is.
+ * Keys share a slot by their hash, so a key may count as contended because another one is.
  */
 const SLOTS = 4_096
 /** How long a key counts as contended after two changes of it have conflicted. */
@@ -60,6 +60,8 @@ const WINDOW_TRIPS = 16
 export class BusyKeys {
   private readonly sinceMs = new Float64Array(SLOTS)
   private readonly changes = new Uint32Array(SLOTS)
+  /** Without this, many keys that change once would make a slot look busy. */
+  private readonly hashes = new Uint32Array(SLOTS)
 
   /** @param changesMin A key with this many changes within the window is busy. */
   constructor(private readonly changesMin: number) {}
@@ -67,7 +69,9 @@ export class BusyKeys {
   /** Counts a change. @returns whether more changes of the key are likely. */
   note(hash: number, nowMs: number, tripMs = 0): boolean {
     const slot = hash % SLOTS
-    if (nowMs - this.sinceMs[slot]! > Math.max(WINDOW_MS, WINDOW_TRIPS * tripMs)) {
+    const isOld = nowMs - this.sinceMs[slot]! > Math.max(WINDOW_MS, WINDOW_TRIPS * tripMs)
+    if (isOld || this.hashes[slot] !== hash >>> 0) {
+      this.hashes[slot] = hash
       this.sinceMs[slot] = nowMs
       this.changes[slot] = 0
     }

@@ -3,37 +3,66 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   invariant,
+  type ReplicaQuorum,
+  type StampText,
 } from '@cassiopeia/protocol'
 import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cluster-view'
 import type { Hints } from '../hints/hints'
+import type { Hedges, Spares } from './hedges'
 import type { Home } from './home'
-import { KnowingPeer, type KnownCells } from './known-cells'
-import type { PeerBatches } from './peer-batches'
-import type { Electorate } from './round'
-import { SERIAL_PEERS } from './serial-calls'
-import type { SerialPeer } from './serial-peer'
-import type { SpareReplicas } from './spare-replicas'
+import type { KnownCells } from './known-cells'
+import type { PaxosTuning } from './paxos-tuning'
+import type { Acceptor } from './step'
+import type { StepSender } from './step-sender'
+
+/** The replicas that decide on a key. */
+export interface Electorate {
+  readonly epoch: number
+  /** The version of the partition's row in the cluster map. It changes with the replicas. */
+  readonly version: number
+  readonly partition: number
+  readonly replicas: readonly Acceptor[]
+  /**
+   * Met by a majority. While replicas change, it needs majorities of the current and the next ones.
+   */
+  readonly quorum: ReplicaQuorum
+  /** Set if some replicas are asked only when they are needed. */
+  readonly spares?: Spares | undefined
+  /** Without it, large cells are always sent whole. */
+  readonly known?: KnownCells | undefined
+  /** The usual time to the quorum's answers if some come from another datacenter. */
+  readonly tripMs?: number | undefined
+  /**
+   * Called when a replica has not answered whether it took a cell. It may get the cell later, as if
+   * the message had been late.
+   */
+  readonly onMissed?: (replica: number, cell: Buffer) => void
+  /**
+   * Set if the partition has a scheme. It gets each decided cell, for the replicas outside the
+   * home. A replica may leave the home, so `onMissed` then gets only decided cells, too.
+   */
+  readonly onDecided?: ((cell: Buffer, parent: StampText) => void) | undefined
+}
 
 export interface ElectorateParts {
-  /** This node's own replica. */
-  readonly own: SerialPeer
-  readonly calls: Pick<PeerBatches, 'call'>
+  readonly sender: Pick<StepSender, 'acceptorAt'>
   readonly hints: Pick<Hints, 'keep'>
   readonly known: KnownCells
-  readonly spares: SpareReplicas
-  /** Set once the cluster has datacenters. */
-  readonly home?: Pick<Home, 'electorsOf'> | undefined
+  readonly hedges: Hedges
+  readonly tuning: Pick<PaxosTuning, 'holdMs'>
 }
 
 /**
  * Returns the replicas that currently decide on operations in a partition.
+ * @param home Set once the cluster has datacenters.
  * @param level For callers that only look, and wait for more replicas than rounds do.
  * @throws CassioError CASSIO_UNAVAILABLE if too few are live.
  */
 export function electorateOf(
   view: ClusterView,
   partition: number,
-  { own, calls, hints, known, spares, home }: ElectorateParts,
+  { sender, hints, known, hedges, tuning }: ElectorateParts,
+  home: Pick<Home, 'electorsOf'> | undefined,
   level: ConsistencyCode = ConsistencyLevel.QUORUM,
 ): Electorate {
   const row = view.rowOf(partition)
@@ -57,43 +86,31 @@ export function electorateOf(
   const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
   const inHome = (row.scheme ?? row.move?.scheme) && home!.electorsOf(view, partition, level)
   const seats = inHome?.seats ?? row.targets
-  const peers = seats.map((seat) =>
-    seat === view.ownIndex
-      ? new KnowingPeer(own, known, false)
-      : new KnowingPeer(SERIAL_PEERS.remote(calls, view.peers[seat]), known, true),
-  )
   const isCalm =
     row.move === undefined &&
-    (inHome ? view.liveAmong(seats) : liveReplicas) === 2 ** peers.length - 1
+    (inHome ? view.liveAmong(seats) : liveReplicas) === ~(-1 << seats.length)
   // A replica of an earlier release that gets a lock without a prepare may, at a restart, forget
   // the ballot that it promised with it. Those releases are recognised by not accepting
   // differences.
   const isCurrent = (seat: number) => seat === view.ownIndex || view.peers[seat]!.takesDifferences
   const hasSpares = isCalm && level === ConsistencyLevel.QUORUM
-  const spareCount = hasSpares && seats.every(isCurrent) ? peers.length - joint.required : 0
+  const spareCount = hasSpares && seats.every(isCurrent) ? seats.length - joint.required : 0
   const far = inHome?.far
-  const round = (far?.spares ?? spares).begin(
-    seats,
-    peers,
-    view.ownIndex,
-    spareCount,
-    far?.tripMsOf,
-  )
-  const electorate: Electorate = {
+  const holdMs = tuning.holdMs + (far?.tripMs ?? 0)
+  return {
     epoch: view.map.epoch,
     version: row.version,
     partition,
-    replicas: seats.map((seat, replica) => ({
-      name: view.addressOf(seat),
-      peer: (round?.acceptors ?? peers)[replica]!,
-      onMissed: (cell) => {
-        const id = view.map.seats[seat]!
-        if (seat !== view.ownIndex && seat !== copier) hints.keep(id, partition, cell, 0)
-      },
-    })),
+    replicas: seats.map((seat) => sender.acceptorAt(view, seat)),
     quorum: inHome?.quorum ?? quorumOf(row, level).joint,
-    spares: round,
+    spares: hedges.choose(seats, view.ownIndex, spareCount, holdMs, far?.tripMsOf),
+    known,
+    tripMs: far?.tripMs,
+    onMissed: (replica, cell) => {
+      const seat = seats[replica]!
+      const isHinted = seat !== view.ownIndex && seat !== copier
+      if (isHinted) hints.keep(view.map.seats[seat]!, partition, cell, 0)
+    },
+    onDecided: inHome?.onDecided,
   }
-  if (inHome === undefined) return electorate
-  return { ...electorate, tripMs: far?.tripMs ?? 0, onDecided: inHome.onDecided }
 }

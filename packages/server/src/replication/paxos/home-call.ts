@@ -1,6 +1,6 @@
 import { CassioError, isSerial } from '@cassiopeia/protocol'
 import { fieldsOf } from '../../cluster/topology/peer-interface'
-import { isCell, isKey } from './serial-calls'
+import { isCell, isKey } from './step-format'
 
 /** The calls that a node outside the home forwards whole. */
 export type ForwardedMethod = 'serial' | 'transaction' | 'resp'

@@ -23,7 +23,7 @@ import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/clu
 import { seatsAmong } from '../../cluster/topology/row-levels'
 import type { Hints } from '../hints/hints'
 import type { Task } from './advance'
-import { CellSpreader, SPREAD_PEERS } from './cell-spreader'
+import { CellSpreader } from './cell-spreader'
 import { DecidedCells } from './decided-cells'
 import {
   changedIn,
@@ -41,13 +41,10 @@ import {
   quorumAmong,
   reachesOutside,
 } from './home-replicas'
-import type { KnownCells } from './known-cells'
 import { OutsideReplicas } from './outside-replicas'
 import type { PaxosTuning } from './paxos-tuning'
 import { PlainGuard } from './plain-guard'
-import { SERIAL_PEERS } from './serial-calls'
-import type { SerialPeer } from './serial-peer'
-import { SpareReplicas } from './spare-replicas'
+import type { StepSender } from './step-sender'
 import { TripTimes } from './trip-times'
 import { Turns } from './turns'
 
@@ -93,14 +90,10 @@ export interface HomeParts {
   readonly serial: Rounds
   readonly view: () => ClusterView
   readonly store: CellStore
-  /** This node's own replica. */
-  readonly own: SerialPeer
+  readonly sender: Pick<StepSender, 'acceptorAt'>
   readonly calls: Pick<PeerCalls, 'call'>
-  /** Like `calls`, but combines calls to replicas. */
-  readonly batches: Pick<PeerCalls, 'call'>
   readonly hints: Pick<Hints, 'keep'>
   readonly counters: { forwardedHome: number }
-  readonly known: KnownCells
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
   readonly tuning: PaxosTuning
@@ -115,7 +108,6 @@ export interface HomeElectors {
   readonly far?: {
     readonly tripMs: number
     readonly tripMsOf: (seat: number) => number
-    readonly spares: SpareReplicas
   }
   readonly onDecided: (cell: Buffer, parent: StampText) => void
 }
@@ -158,15 +150,12 @@ const MAP_POLL_MS = 10
 
 /** See the top of this file. */
 export class Home {
-  readonly trips: TripTimes
+  readonly trips: TripTimes = new TripTimes()
   readonly turns: Turns
   readonly guard: PlainGuard
   readonly spreader: CellSpreader
   readonly decided = new DecidedCells()
   private readonly outside: OutsideReplicas
-  /** Serves rounds across datacenters, whose calls wait longer than a majority usually takes. */
-  private readonly farSpares: SpareReplicas
-  private readonly farTuning: PaxosTuning & { holdMs: number }
   /** The keys that rule 3 is taking to the home, as latin1. */
   private readonly rescuing = new KeySet()
   /** The transactions that wait for an earlier one of their line. */
@@ -176,24 +165,19 @@ export class Home {
   private closed = false
 
   constructor(private readonly parts: HomeParts) {
-    const { view, store, own, hints, timers, time, tuning } = parts
-    const calls = new TripTimes(parts.batches, time)
-    const acceptorAt = ({ ownIndex, peers }: ClusterView, seat: number) =>
-      seat === ownIndex ? own : SERIAL_PEERS.remote(calls, peers[seat])
-    this.trips = calls
+    const { view, store, sender, hints, timers, time, tuning } = parts
+    const acceptorAt = (view: ClusterView, seat: number) => sender.acceptorAt(view, seat)
     this.turns = new Turns({
       isWide: (key) => this.isWide(key),
       giverFor: (keys) => parts.serial.meetingNodeFor({ keys }),
       isLive: (nodeId) => view().isLive(view().seatOf(nodeId)),
       newId: () => parts.serial.newToken(),
-      tripMs: () => calls.longestMs(view()),
+      tripMs: () => this.trips.longestMs(view()),
       calls: parts.calls,
       timers,
       time,
     })
-    this.farTuning = { ...tuning }
-    this.farSpares = new SpareReplicas({ timers, time, known: parts.known, tuning: this.farTuning })
-    this.spreader = new CellSpreader({ view, acceptorAt, calls, hints, timers, time, tuning })
+    this.spreader = new CellSpreader({ view, acceptorAt, hints, timers, time, tuning })
     this.outside = new OutsideReplicas({
       view,
       acceptorAt,
@@ -211,7 +195,7 @@ export class Home {
 
   /** The number of operations and cells that are on their way. */
   get inFlight(): number {
-    return this.visits + this.spreader.size + this.farSpares.size
+    return this.visits + this.spreader.size
   }
 
   /** The number of clients' operations that wait for another datacenter. */
@@ -278,8 +262,7 @@ export class Home {
     if (!seats.some((seat) => view.isRemote(seat))) return { seats, quorum, onDecided }
     const tripMs = this.trips.quorumMs(view, seats, quorum)
     const tripMsOf = (seat: number) => this.trips.tripMs(view, seat)
-    this.farTuning.holdMs = this.parts.tuning.holdMs + tripMs
-    return { seats, quorum, onDecided, far: { tripMs, tripMsOf, spares: this.farSpares } }
+    return { seats, quorum, onDecided, far: { tripMs, tripMsOf } }
   }
 
   /** Whether a level needs replicas of a key that take no part in rounds. */
@@ -416,11 +399,6 @@ export class Home {
     return { ...done, cells, left: left.map((cell) => cellKey(cell, 0)) }
   }
 
-  /** Serves 'serial-spread'. @returns undefined for other calls. */
-  serve(holds: (partition: number) => boolean, method: string, params: unknown) {
-    return SPREAD_PEERS.serve(this.spreader, holds, method, params)
-  }
-
   /**
    * Returns a cell of a key that is decided, and no older than any that was decided before.
    * Undefined if the key has none. @throws CassioError as `SerialService.run`.
@@ -433,7 +411,6 @@ export class Home {
   close(): void {
     this.closed = true
     this.turns.close()
-    this.farSpares.close()
     this.spreader.close()
   }
 

@@ -1,4 +1,3 @@
-import type { Timer } from '@cassiopeia/env'
 import {
   type CassioError,
   invariant,
@@ -26,7 +25,6 @@ export interface Job {
   /** Replaces the task's names: see `KeyQueue.takeBefore`. */
   backdated?: readonly StampText[] | undefined
   isOver: boolean
-  timer: Timer | undefined
   resolve(result: unknown): void
   reject(error: Error): void
 }

@@ -1,25 +1,6 @@
-import {
-  CassioError,
-  CELL_STAMP_AT,
-  cellKey,
-  hasGivenStamp,
-  invariant,
-  KeyMap,
-  STAMP_BYTES,
-} from '@cassiopeia/protocol'
-import { copyOfStamp } from '../replica/promises'
+import { cellKey, hasGivenStamp, invariant, KeyMap } from '@cassiopeia/protocol'
 import { differenceBytes, differenceOf, type SharedParts, sharedParts } from './cell-difference'
 import type { PaxosTuning } from './paxos-tuning'
-import type {
-  PaxosAcceptor,
-  SerialAccept,
-  SerialAccepted,
-  SerialLook,
-  SerialLooked,
-  SerialPeer,
-  SerialPrepare,
-  SerialPrepared,
-} from './serial-peer'
 
 /** A longer difference is not sent: it would save less than the replica's work of applying it. */
 const DIFFERENCE_SHARE_MAX = 0.5
@@ -47,12 +28,15 @@ export class CellChange {
   }
 }
 
-/** The latest large cell of each key that this node has sent to replicas or received from them. */
+/**
+ * The latest large cell of each key that this node has sent to replicas or received from them. A
+ * replica does not return a cell that this node has, and receives only the difference to a new one.
+ * Equal stamps mean equal cells, because a node uses each stamp for one cell; both sides leave out
+ * cells with a client's stamp. Nodes of earlier releases always send the cell.
+ */
 export class KnownCells {
   /** Each entry is found by the key's bytes as latin1. The oldest is first. */
   private readonly cells = new KeyMap<Buffer>()
-  /** The last result of `replace`, which a round calls once for each replica. */
-  private latest: CellChange | undefined
   private bytes = 0
 
   private readonly cellBytesMin: number
@@ -78,13 +62,10 @@ export class KnownCells {
    * before.
    */
   replace(cell: Buffer): CellChange | undefined {
-    if (this.latest?.after === cell) return this.latest
     const isLarge = cell.length >= this.cellBytesMin
     const before = isLarge ? this.get(cellKey(cell, 0)) : undefined
-    if (before === cell) return undefined
-    this.latest = before && this.changeOf(before, cell)
     this.keep(cell)
-    return this.latest
+    return before && this.changeOf(before, cell)
   }
 
   keep(cell: Buffer): void {
@@ -103,8 +84,8 @@ export class KnownCells {
   }
 
   /** @returns undefined if the whole cell should be sent. */
-  changeOf(before: Buffer, after: Buffer): CellChange | undefined {
-    if (!this.tuning.sendsDifferences || after.length < this.cellBytesMin) return undefined
+  private changeOf(before: Buffer, after: Buffer): CellChange | undefined {
+    if (!this.tuning.sendsDifferences) return undefined
     const change = new CellChange(before, after)
     return change.bytes > after.length * this.differenceShareMax ? undefined : change
   }
@@ -117,65 +98,5 @@ export class KnownCells {
     this.bytes -= this.cells.get(name)?.length ?? 0
     this.cells.delete(name)
     invariant(this.bytes > 0 === this.cells.size > 0, 'the bytes are those of the known cells')
-  }
-}
-
-/**
- * Avoids sending large cells between this node and a replica. The replica does not return a cell
- * that this node already has, and receives only the difference to a new one. Equal stamps mean
- * equal cells, because a node uses each stamp for one cell; both sides leave out cells with a
- * client's stamp. Nodes of earlier releases ignore `known` and always send the cell.
- */
-export class KnowingPeer implements PaxosAcceptor {
-  constructor(
-    private readonly peer: SerialPeer,
-    private readonly cells: KnownCells,
-    /** Whether the replica is on another node. */
-    private readonly isRemote: boolean,
-  ) {}
-
-  prepare(call: SerialPrepare): Promise<SerialPrepared> {
-    return this.ask(call, (named) => this.peer.prepare(named))
-  }
-
-  look(call: SerialLook): Promise<SerialLooked> {
-    return this.ask(call, (named) => this.peer.look(named))
-  }
-
-  accept(call: SerialAccept): Promise<SerialAccepted> {
-    return this.send(call, this.cells.replace(call.cell))
-  }
-
-  /** Like `accept`, for a cell that `KnownCells` has seen already. */
-  async send(call: SerialAccept, change: CellChange | undefined): Promise<SerialAccepted> {
-    if (this.isRemote && change !== undefined) {
-      const { epoch, partition, cell, next, parent } = call
-      const { before, difference } = change
-      invariant(change.after === cell, 'a difference leads to the cell that is sent')
-      const base = copyOfStamp(before, CELL_STAMP_AT)
-      const key = cellKey(cell, 0)
-      const changed = { epoch, partition, base, difference, key, parent, ...(next && { next }) }
-      const taken = await this.peer.acceptChange(changed)
-      if (taken.isBaseMissing !== true) return taken
-    }
-    return this.peer.accept(call)
-  }
-
-  private async ask<Call extends SerialLook, Answer extends SerialLooked>(
-    call: Call,
-    question: (call: Call) => Promise<Answer>,
-  ): Promise<Answer> {
-    const cell = this.cells.toName(call.key)
-    const known = cell?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
-    const answer = await question(known === undefined ? call : { ...call, known })
-    if (answer.isKnown !== true) {
-      if (answer.cell !== undefined) this.cells.keep(answer.cell)
-      return answer
-    }
-    if (cell !== undefined) return { ...answer, cell }
-    throw new CassioError(
-      'CASSIO_PROTOCOL',
-      'the replica has left out its cell, which this node does not have',
-    )
   }
 }

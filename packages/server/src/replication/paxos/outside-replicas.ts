@@ -16,19 +16,19 @@ import {
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 import { outsideQuorumOf, quorumAmong } from './home-replicas'
-import { ask, newestOf } from './round'
-import type { PaxosAcceptor, SerialLook } from './serial-peer'
+import { askQuorum } from './phase'
+import { newestOf } from './round'
+import { type Acceptor, askReplica, Step, StepKind, stepWith } from './step'
 
 /** The pause between two attempts begins at the first value, and doubles up to the second. */
 const REST_MS_MIN = 2
 const REST_MS_MAX = 64
 /** Errors of replicas that another attempt may not meet. */
 const TRANSIENT: ReadonlySet<string> = new Set(['CASSIO_STALE_MAP', 'CASSIO_OVERLOADED'])
-const NO_PATIENCE = Object.freeze({ patience: async () => {} })
 
 export interface OutsideReplicasParts {
   readonly view: () => ClusterView
-  readonly acceptorAt: (view: ClusterView, seat: number) => PaxosAcceptor
+  readonly acceptorAt: (view: ClusterView, seat: number) => Acceptor
   /** Returns a cell of the key that has just been decided. @throws CassioError. */
   readonly decideAgain: (key: Buffer, deadlineMs: number) => Promise<Buffer>
   readonly timers: Timers
@@ -50,10 +50,10 @@ export class OutsideReplicas {
     level: ConsistencyCode,
     deadlineMs: number,
   ): Promise<Buffer | undefined> {
-    const plain: { cell: Buffer }[] = []
+    const plain: Buffer[] = []
     const causes = await this.askUntilMet(key, level, deadlineMs, async (peer, look) => {
-      const { cell } = await peer.look(look)
-      if (cell !== undefined && !isSerial(cell, 0)) plain.push({ cell })
+      const { cell } = await askReplica(peer, look)
+      if (cell !== undefined && !isSerial(cell, 0)) plain.push(cell)
     })
     if (causes === undefined) return newestOf(plain)
     const message = 'too few of the replicas outside the home have answered for this level'
@@ -65,7 +65,7 @@ export class OutsideReplicas {
   async hasAtomicChange(key: Buffer, since: StampText, deadlineMs: number): Promise<boolean> {
     let isFound = false
     await this.askUntilMet(key, ConsistencyLevel.LOCAL_QUORUM, deadlineMs, async (peer, look) => {
-      const { cell } = await peer.look(look)
+      const { cell } = await askReplica(peer, look)
       isFound ||= cell !== undefined && isSerial(cell, 0) && precedenceOf(cell, 0) >= since
     })
     return isFound
@@ -89,14 +89,14 @@ export class OutsideReplicas {
 
   private offer(cell: Buffer, level: ConsistencyCode, deadlineMs: number) {
     return this.askUntilMet(cellKey(cell, 0), level, deadlineMs, async (peer, look) => {
-      const { epoch, partition } = look
+      const accept = stepWith(StepKind.accept, look, cell)
       let refusal: unknown
       try {
-        if ((await peer.accept({ epoch, partition, cell })).above === undefined) return
+        if ((await askReplica(peer, accept)).above === undefined) return
       } catch (error) {
         refusal = error
       }
-      const held = (await peer.look(look)).cell
+      const held = (await askReplica(peer, look)).cell
       if (held !== undefined && isAtLeastAsNew(held, cell)) return
       const message = `a repair cutoff or a promise is above ${stampText(cell, CELL_STAMP_AT)}`
       throw refusal ?? new CassioError('CASSIO_STAMP_OLD', message)
@@ -108,7 +108,7 @@ export class OutsideReplicas {
     key: Buffer,
     level: ConsistencyCode,
     deadlineMs: number,
-    question: (peer: PaxosAcceptor, look: SerialLook) => Promise<undefined>,
+    question: (peer: Acceptor, look: Step) => Promise<void>,
   ): Promise<readonly NodeCause[] | undefined> {
     const { timers, time, acceptorAt } = this.parts
     const leftMs = () => Math.max(0, deadlineMs - time.refresh())
@@ -119,16 +119,13 @@ export class OutsideReplicas {
       const outside = outsideQuorumOf(view, row, level)
       if (outside === undefined) return undefined
       const seats = seatsAmong(row, outside.replicas)
-      const replicas = seats.map((seat) => ({
-        name: view.addressOf(seat),
-        peer: acceptorAt(view, seat),
-      }))
-      const look = { epoch: view.map.epoch, partition, key }
+      const replicas = seats.map((seat) => acceptorAt(view, seat))
+      const look = new Step(StepKind.look, view.map.epoch, partition, key)
       const asked = { replicas, quorum: quorumAmong(row, outside, seats) }
       const verdict = await within(
         timers,
         leftMs(),
-        ask(asked, NO_PATIENCE, (peer) => question(peer, look)),
+        askQuorum(asked, (peer) => question(peer, look)),
       )
       if (verdict?.isReached === true) return undefined
       const causes = verdict?.causes ?? []

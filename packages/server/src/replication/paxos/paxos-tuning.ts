@@ -26,17 +26,14 @@ export interface PaxosTuning {
   /** The memory for large cells. */
   readonly knownCellsBytes: number
 
-  /** Rounds ask only a majority first. */
-  readonly hasSpareReplicas: boolean
-  /** A call to a spare replica waits at most this long, as plain reads do before they hedge. */
+  /**
+   * A spare replica is asked after this time, as in a plain read. A decided cell waits as long for
+   * the next one of its key, before it leaves the home.
+   */
   readonly holdMs: number
-  /** Held calls to spare replicas are sent early once there are more than this many. */
-  readonly heldCalls: number
-
-  /** Calls to a node at the same moment share a message. */
-  readonly batchesCalls: boolean
-  readonly batchCalls: number
-  /** The limit for all cells in one message. A cell of more than a quarter of it travels alone. */
+  /** Decided cells leave the home early once more than this many wait. */
+  readonly heldCells: number
+  /** The limit for all cells in an answer to a batch of calls of an earlier release. */
   readonly batchBytes: number
 
   /** A key's only replica needs neither promises nor locks. */
@@ -68,13 +65,10 @@ export function paxosTuning(ports: Pick<Ports, 'tuning'>, totalBytes = Infinity)
     lastCellsBytes: tuning.threshold('paxos.last-cells-bytes', cacheBytes, KIB),
     namesKnownCells: usesShortcut(ports, 'paxos.known-cells'),
     sendsDifferences: usesShortcut(ports, 'paxos.cell-differences'),
-    largeCellBytes: tuning.threshold('paxos.large-cell-bytes', 16 * KIB, 1),
+    largeCellBytes: tuning.threshold('paxos.large-cell-bytes', 4 * KIB, 1),
     knownCellsBytes: tuning.threshold('paxos.known-cells-bytes', cacheBytes, 4 * KIB),
-    hasSpareReplicas: usesShortcut(ports, 'paxos.spare-replicas'),
     holdMs: tuning.threshold('paxos.hold-ms', 10, 1),
-    heldCalls: tuning.threshold('paxos.held-calls', 4_096, 1),
-    batchesCalls: usesShortcut(ports, 'paxos.peer-batches'),
-    batchCalls: tuning.threshold('paxos.batch-calls', 256, 2),
+    heldCells: tuning.threshold('paxos.held-cells', 4_096, 1),
     batchBytes: tuning.threshold('paxos.batch-bytes', MIB, KIB),
     usesSoleReplica: usesShortcut(ports, 'paxos.sole-replica'),
     runsImmediately: usesShortcut(ports, 'paxos.immediate-changes'),

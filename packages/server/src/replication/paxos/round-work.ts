@@ -1,4 +1,6 @@
 import { CassioError, invariant, type Moment } from '@cassiopeia/protocol'
+import type { Deadlines, Due } from '../../base/common/deadlines'
+import type { Span } from '../../base/telemetry/tracing'
 import type { ElementSession } from '../headers/element-session'
 import { type History, REMEMBERED_MAX, type Task, type TaskOutcome } from './advance'
 import { type Job, type KeyQueue, mayBeDone } from './key-queue'
@@ -7,6 +9,50 @@ import type { RoundWork } from './round'
 
 /** A round takes no further operation once those before have read or listed this many bytes. */
 const ELEMENT_BYTES_MAX = 1024 * 1024
+
+/** An operation that is rejected at its deadline. */
+export class TimedJob implements Job, Due {
+  mayBeDone: boolean
+  isUndone: Job['isUndone'] = undefined
+  backdated: Job['backdated'] = undefined
+  isOver = false
+  dueIndex = -1
+
+  constructor(
+    readonly task: Task,
+    readonly deadlineMs: number,
+    readonly span: Span | undefined,
+    private readonly onResult: (result: unknown) => void,
+    private readonly onError: (error: Error) => void,
+    private readonly deadlines: Deadlines,
+  ) {
+    this.mayBeDone = task.isRepeat
+    deadlines.add(this)
+  }
+
+  get dueMs(): number {
+    return this.deadlineMs
+  }
+
+  onDue(): void {
+    this.reject(late(this))
+  }
+
+  resolve(result: unknown): void {
+    this.end()
+    this.onResult(result)
+  }
+
+  reject(error: Error): void {
+    this.end()
+    this.onError(error)
+  }
+
+  private end(): void {
+    this.isOver = true
+    this.deadlines.remove(this)
+  }
+}
 
 /** The operations of one round. */
 export class Work implements RoundWork {
@@ -67,7 +113,23 @@ export class Work implements RoundWork {
         }
         return effect
       }
-      return { ...task, tokens: job.backdated ?? task.tokens, isRepeat, run }
+      // Field by field, because a spread with further fields is slow in Node 20.
+      const copy: Record<keyof Task, unknown> & Task = {
+        tokens: job.backdated ?? task.tokens,
+        isNamedHere: task.isNamedHere,
+        plain: task.plain,
+        isRepeat,
+        isNamed: task.isNamed,
+        mayRepeat: task.mayRepeat,
+        results: task.results,
+        ifForgotten: task.ifForgotten,
+        seesLocks: task.seesLocks,
+        transaction: task.transaction,
+        comesBack: task.comesBack,
+        isPlain: task.isPlain,
+        run,
+      }
+      return copy
     })
   }
 

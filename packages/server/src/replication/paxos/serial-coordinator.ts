@@ -16,23 +16,19 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../base/clock/stamper'
+import { Deadlines } from '../../base/common/deadlines'
 import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { Headers } from '../headers/headers'
+import { copyOf, copyOfStamp } from '../replica/promises'
 import { type HeldLock, Histories, type Task } from './advance'
 import { BusyKeys, showsContention } from './contended-keys'
-import { type Job, KeyQueue, mayBeDone } from './key-queue'
+import type { Electorate } from './electorate'
+import { KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
 import { DEFAULT_TUNING, type PaxosTuning } from './paxos-tuning'
-import {
-  type CellTest,
-  type Electorate,
-  lookUp,
-  type RoundPorts,
-  type RoundResult,
-  runNextRound,
-  runRound,
-} from './round'
-import { late, Work } from './round-work'
+import { type AgreedCell, type CellTest, Look } from './phase'
+import { type RoundPorts, type RoundResult, runNextRound, runRound } from './round'
+import { late, TimedJob, Work } from './round-work'
 import type { SoleReplica } from './sole-replica'
 import { runSoleRound, type SoleRoundPorts } from './sole-round'
 import type { Turn, Turns } from './turns'
@@ -107,6 +103,7 @@ export class SerialCoordinator {
   private readonly queues = new KeyMap<KeyQueue>()
   /** The names of the keys on which a transaction of this node has the turn. */
   private readonly sharedTurns = new KeySet()
+  private readonly deadlines: Deadlines
   private closed = false
 
   constructor(private readonly parts: SerialCoordinatorParts) {
@@ -116,6 +113,7 @@ export class SerialCoordinator {
       soleReplica: (partition) => parts.soleReplica?.(partition),
       headers: parts.headers,
     }
+    this.deadlines = new Deadlines(parts.timers, parts.time)
     this.lastCells = new LastCells(this.tuning.lastCellsBytes)
     this.busy = new BusyKeys(this.tuning.busyChanges)
   }
@@ -137,7 +135,7 @@ export class SerialCoordinator {
     const name = key.toString('latin1')
     let queue = this.queues.get(name)
     const isIdle = queue === undefined
-    queue ??= new KeyQueue(Buffer.from(key), name)
+    queue ??= new KeyQueue(copyOf(key, 0, key.length), name)
     this.queues.set(name, queue)
     const result = this.add(queue, task, deadlineMs, this.parts.tracing?.spanOf(key))
     if (isIdle) void this.work(name, queue, partition)
@@ -188,6 +186,7 @@ export class SerialCoordinator {
   close(): void {
     this.closed = true
     for (const queue of this.queues.values()) queue.rejectAll((job) => closed(mayBeDone(job)))
+    this.deadlines.close()
   }
 
   /** A node whose clock is wrong cannot tell which values have expired. */
@@ -197,28 +196,8 @@ export class SerialCoordinator {
   }
 
   private add(queue: KeyQueue, task: Task, deadlineMs: number, span?: Span): Promise<unknown> {
-    const { timers, time } = this.parts
     return new Promise((resolve, reject) => {
-      const end = <Given>(settle: (given: Given) => void) => {
-        return (given: Given): void => {
-          if (job.isOver) return
-          job.isOver = true
-          job.timer?.cancel()
-          settle(given)
-        }
-      }
-      const job: Job = {
-        task,
-        deadlineMs,
-        span,
-        mayBeDone: task.isRepeat,
-        isOver: false,
-        timer: undefined,
-        resolve: end(resolve),
-        reject: end<Error>(reject),
-      }
-      job.timer = timers.after(Math.max(0, deadlineMs - time.nowMs), () => job.reject(late(job)))
-      queue.add(job)
+      queue.add(new TimedJob(task, deadlineMs, span, resolve, reject, this.deadlines))
     })
   }
 
@@ -301,8 +280,8 @@ export class SerialCoordinator {
   }
 
   /**
-   * Like `lookUp` of `round.ts`, but returns undefined at the deadline: the replicas may stay
-   * silent for longer than many callers wait.
+   * Reads a key without a round: see `Look`. The result is undefined at the deadline, because the
+   * replicas may stay silent for longer than many callers wait.
    * @throws CassioError if too few replicas are live.
    */
   async lookUp(
@@ -310,27 +289,22 @@ export class SerialCoordinator {
     partition: number,
     deadlineMs = Number.POSITIVE_INFINITY,
     isEnough?: CellTest,
-  ): ReturnType<typeof lookUp> {
+  ): Promise<AgreedCell | undefined> {
     const wrongClock = this.refusalFor({ isRepeat: false })
     if (wrongClock !== undefined) throw wrongClock
     const span = this.parts.tracing?.spanOf(key)?.child('lookup')
     const electorate = this.parts.electorate(partition, span)
-    const found = lookUp(key, electorate, this.roundPorts, isEnough)
-    void span?.endWith(found)
-    const { onDecided } = this.parts
-    if (electorate.onDecided !== undefined && isEnough === undefined) {
-      void found.then((agreed) => agreed && onDecided?.(key, agreed.cell))
+    const look = new Look(electorate, key, this.roundPorts.patience, isEnough)
+    const limit = { dueMs: deadlineMs, dueIndex: -1, onDue: () => look.giveUp() }
+    this.parts.time.refresh()
+    if (deadlineMs !== Number.POSITIVE_INFINITY) this.deadlines.add(limit)
+    const agreed = await look.run()
+    this.deadlines.remove(limit)
+    span?.end()
+    if (agreed !== undefined && electorate.onDecided !== undefined && isEnough === undefined) {
+      this.parts.onDecided?.(key, agreed.cell)
     }
-    if (deadlineMs === Number.POSITIVE_INFINITY) return found
-    const { timers, time } = this.parts
-    return new Promise((resolve) => {
-      const leftMs = Math.max(0, deadlineMs - time.refresh())
-      const timer = timers.after(leftMs, () => resolve(undefined))
-      void found.then((cell) => {
-        timer.cancel()
-        resolve(cell)
-      })
-    })
+    return agreed
   }
 
   /** @throws CassioError if a further round would fail, too. */
@@ -345,7 +319,8 @@ export class SerialCoordinator {
     const trace = tracing && new (tracedRounds().RoundTrace)(tracing, queue.waiting)
     const replicas = this.parts.electorate(partition, trace?.span)
     const last = this.lastCells.take(name, replicas.version)
-    const ballot = last?.next ?? (await this.ballot())
+    const taken = last?.next ?? this.ballot()
+    const ballot = Buffer.isBuffer(taken) ? taken : await taken
     const history = this.histories.get(name)
     const hash = keyHash(key, 0, key.length)
     queue.tripMs = replicas.tripMs ?? 0
@@ -400,8 +375,11 @@ export class SerialCoordinator {
     if (!isRecent || this.parts.isPromised?.(key, hash, next) !== true) return undefined
     // The latest moment before the ballot's. With that of the last cell, a repeat would give up as
     // soon as the record has dropped one operation of the last round.
-    const moment = momentOf(stampText(next, 0))
-    return (BigInt(`0x${moment}`) - 1n).toString(16).padStart(moment.length, '0')
+    const earlier = copyOfStamp(next, 0)
+    let at = STAMP_BYTES / 2 - 1
+    for (; earlier[at] === 0; at -= 1) earlier[at] = 0xff
+    earlier[at]! -= 1
+    return momentOf(stampText(earlier, 0))
   }
 
   /**
@@ -418,15 +396,14 @@ export class SerialCoordinator {
     throw new CassioError(code ?? 'CASSIO_FAILED', cause?.message ?? 'replicas refused', { causes })
   }
 
-  private async ballot(): Promise<Buffer> {
+  /** @throws CassioError if this node must not stamp. */
+  private ballot(): Buffer | Promise<Buffer> {
     const { stamper } = this.parts
-    const ballot = Buffer.alloc(STAMP_BYTES)
-    for (;;) {
-      const refusal = stamper.refusal()
-      if (refusal !== undefined) throw refusal
-      if (stamper.stamp(ballot, 0)) return ballot
-      await new Promise<void>((resolve) => stamper.whenReady(resolve))
-    }
+    const refusal = stamper.refusal()
+    if (refusal !== undefined) throw refusal
+    const ballot = Buffer.allocUnsafe(STAMP_BYTES)
+    if (stamper.stamp(ballot, 0)) return ballot
+    return new Promise<void>((resolve) => stamper.whenReady(resolve)).then(() => this.ballot())
   }
 
   /** @param isForLock The pause ends when an operation arrives that need not wait for locks. */

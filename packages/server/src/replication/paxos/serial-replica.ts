@@ -1,12 +1,14 @@
 import {
   CassioError,
   CELL_STAMP_AT,
-  cellKey,
+  cellFault,
   cellSize,
+  compareKeyOf,
   compareStamps,
   hasGivenStamp,
   invariant,
   isLocked,
+  KeyMap,
   keyHash,
   ReplicaOutcome,
   STAMP_BYTES,
@@ -17,19 +19,18 @@ import type { CellStore, ReadSink, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PromiseLog } from '../replica/promise-log'
-import { copyOfStamp, isLater, type OpenPromise } from '../replica/promises'
+import { copyOf, copyOfStamp, isLater, type OpenPromise } from '../replica/promises'
 import { applyDifference } from './cell-difference'
-import type {
-  SerialAccept,
-  SerialAccepted,
-  SerialChange,
-  SerialChanged,
-  SerialLook,
-  SerialLooked,
-  SerialPeer,
-  SerialPrepare,
-  SerialPrepared,
-} from './serial-peer'
+import { DEFAULT_TUNING, type PaxosTuning } from './paxos-tuning'
+import {
+  refusalAbove,
+  type Step,
+  StepAnswer,
+  StepKind,
+  type StepSink,
+  stepWith,
+  TAKEN,
+} from './step'
 
 export interface SerialReplicaParts {
   readonly store: Pick<CellStore, 'read' | 'isPending' | 'settled'>
@@ -37,133 +38,182 @@ export interface SerialReplicaParts {
   readonly log: Pick<PromiseLog, 'keep'>
   readonly stamper: Pick<Stamper, 'isTooFarAhead' | 'observe'>
   readonly monotonicMs: () => number
+  readonly tuning?: Pick<PaxosTuning, 'largeCellBytes'>
 }
 
-/** This node as a replica in SERIAL operations. */
-export class SerialReplica implements SerialPeer {
+/** A step that goes on once its promise is durable. */
+interface PromiseWaiter {
+  onKept(): void
+  onWriteFailed(token: number, error: CassioError): void
+}
+
+/** This node as a replica in SERIAL operations: the acceptor of Paxos. */
+export class SerialReplica {
+  /** The log's next write, and the steps that wait for it. */
+  private kept: Promise<void> | undefined
+  private waiting: PromiseWaiter[] = []
+  /**
+   * The large cells that the store has taken, but cannot return yet, by their keys as latin1. The
+   * next difference of a busy key often arrives in that time, because rounds wait for a majority.
+   */
+  private readonly unwritten = new KeyMap<Buffer>()
+
   constructor(private readonly parts: SerialReplicaParts) {}
 
-  async prepare({ partition, key, ballot, known }: SerialPrepare): Promise<SerialPrepared> {
-    const { store, local } = this.parts
-    this.checkOpen(partition)
-    this.judge(ballot)
-    const { cutoffs, promises } = local
-    const fenceMs = cutoffs.cutoffOf(partition)
+  serve(step: Step, sink: StepSink, token: number): void {
+    const { kind, key, partition } = step
     const hash = keyHash(key, 0, key.length)
-    const earlier = promises.of(hash, key)
-    if (stampMs(ballot, 0) <= fenceMs) return { above: this.cutoffOf(partition), fenceMs }
-    if (earlier !== undefined && !mayReplace(earlier, ballot)) {
-      return { above: earlier.ballot, fenceMs }
-    }
-    const kept = this.promise(partition, hash, key, ballot, earlier?.isLocked === true)
-    // Cells that the store took before the promise must be visible to the read.
-    await Promise.all([kept, store.isPending(hash) && store.settled()])
-    const found = await this.read(partition, hash, key, known)
-    const stamp = found.isKnown ? known : found.cell && copyOfStamp(found.cell, CELL_STAMP_AT)
-    if (stamp !== undefined && !isLater(ballot, 0, stamp, 0)) return { above: stamp, fenceMs }
-    // `forgottenMs` is called after the read, which may have missed a tombstone that was just
-    // purged.
-    return { fenceMs: local.forgottenMs(partition, hash), ...found }
+    if (kind === StepKind.accept) this.accept(step, hash, sink, token)
+    // Such a partition has cells from an earlier time when this node held it. They may have been
+    // deleted elsewhere since.
+    else if (this.parts.local.closed.has(partition)) sink.onFailed(token, beingEmptied())
+    else if (kind === StepKind.prepare) this.prepare(step, hash, sink, token)
+    else if (kind === StepKind.change) this.change(step, hash, sink, token)
+    else new Reading(this.parts, step, hash, sink, token).begin()
   }
 
-  async accept({ partition, cell, next, parent }: SerialAccept): Promise<SerialAccepted> {
-    const { local } = this.parts
-    this.judge(cell.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES))
-    if (next !== undefined && !isLater(next, 0, cell, CELL_STAMP_AT)) {
-      throw new CassioError('CASSIO_INVALID', 'the next ballot does not follow the cell')
-    }
-    const key = cellKey(cell, 0)
-    const hash = keyHash(key, 0, key.length)
-    let kept: Promise<void> | undefined
-    const accepted = new Promise<SerialAccepted>((resolve, reject) => {
-      const sink: WriteSink = {
-        onWritten: (_token, newest, at) =>
-          resolve(newest === undefined ? {} : { above: copyOfStamp(newest, at + CELL_STAMP_AT) }),
-        onWriteFailed: (_token, error) => reject(error),
+  private prepare(step: Step, hash: number, sink: StepSink, token: number): void {
+    const { store, local } = this.parts
+    const { partition, key } = step
+    const ballot = step.ballot!
+    const earlier = local.promises.of(hash, key)
+    if (!this.observes(ballot, 0)) sink.onFailed(token, stampAhead())
+    else if (stampMs(ballot, 0) <= local.cutoffs.cutoffOf(partition)) {
+      sink.onAnswer(token, refusalAbove(this.cutoffOf(partition)))
+    } else if (earlier !== undefined && !mayReplace(earlier, ballot)) {
+      sink.onAnswer(token, refusalAbove(earlier.ballot))
+    } else {
+      const kept = this.promise(step, hash, earlier?.isLocked === true)
+      const reading = new Reading(this.parts, step, hash, sink, token)
+      // Cells that the store took before the promise must be visible to the read.
+      if (!store.isPending(hash)) this.afterKept(kept, reading)
+      else {
+        Promise.all([kept, store.settled()]).then(
+          () => reading.begin(),
+          (error) => sink.onFailed(token, error),
+        )
       }
-      const outcome = local.write(WriteMode.write, cell, 0, partition, hash, sink, 0, parent)
-      if (outcome === undefined) {
-        if (next !== undefined) kept = this.promise(partition, hash, key, next, isLocked(cell, 0))
+    }
+  }
+
+  private accept(step: Step, hash: number, sink: StepSink, token: number): void {
+    const { local, tuning = DEFAULT_TUNING } = this.parts
+    const { partition, key, ballot: next, parent } = step
+    const cell = step.cell!
+    if (!this.observes(cell, CELL_STAMP_AT)) {
+      sink.onFailed(token, stampAhead())
+      return
+    }
+    if (next !== undefined && !isLater(next, 0, cell, CELL_STAMP_AT)) {
+      const message = 'the next ballot does not follow the cell'
+      sink.onFailed(token, new CassioError('CASSIO_INVALID', message))
+      return
+    }
+    const writing = new Writing(sink, token, next === undefined ? 1 : 2)
+    const written = cell.length < tuning.largeCellBytes ? writing : this.noting(key, cell, writing)
+    const outcome = local.write(WriteMode.write, cell, 0, partition, hash, written, 0, parent)
+    if (outcome === undefined) {
+      if (next !== undefined) this.afterKept(this.promise(step, hash, isLocked(cell, 0)), writing)
+    } else if (outcome === ReplicaOutcome.promised) {
+      const promise = local.promises.of(hash, key)
+      invariant(promise !== undefined, 'a promise has kept the cell out')
+      this.forget(key, cell)
+      sink.onAnswer(token, refusalAbove(promise.ballot))
+    } else if (outcome === ReplicaOutcome.fenced) {
+      this.forget(key, cell)
+      sink.onAnswer(token, refusalAbove(this.cutoffOf(partition)))
+    } else {
+      written.onWriteFailed(
+        0,
+        new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do'),
+      )
+    }
+  }
+
+  /** A difference gives the same cell wherever its base comes from: a stamp names one cell. */
+  private change(step: Step, hash: number, sink: StepSink, token: number): void {
+    const { key, partition } = step
+    const onRead = (_: number, base: Buffer | undefined, at: number): void => {
+      const cell = base && changedCell(base, at, step)
+      if (cell === undefined) {
+        const answer = new StepAnswer()
+        answer.isBaseMissing = true
+        sink.onAnswer(token, answer)
         return
       }
-      if (outcome === ReplicaOutcome.promised) {
-        const promise = local.promises.of(hash, key)
-        invariant(promise !== undefined, 'a promise has kept the cell out')
-        resolve({ above: promise.ballot })
-      } else if (outcome === ReplicaOutcome.fenced) resolve({ above: this.cutoffOf(partition) })
-      else reject(new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do'))
-    })
-    const [answer] = await Promise.all([accepted, kept])
-    return answer
+      const accept = stepWith(StepKind.accept, step, cell, step.parent)
+      accept.ballot = step.ballot
+      this.serve(accept, sink, token)
+    }
+    const unwritten = this.unwritten.get(key.toString('latin1'))
+    if (unwritten !== undefined && isNamedBy(unwritten, 0, step.known!)) onRead(0, unwritten, 0)
+    else {
+      const onReadFailed = (_: number, error: CassioError) => sink.onFailed(token, error)
+      this.parts.store.read(key, 0, key.length, partition, hash, { onRead, onReadFailed }, 0)
+    }
   }
 
-  async acceptChange(call: SerialChange): Promise<SerialChanged> {
-    const { epoch, partition, next, parent } = call
-    const cell = await this.changed(call)
-    if (cell === undefined) return { isBaseMissing: true }
-    return this.accept({ epoch, partition, cell, parent, ...(next && { next }) })
+  /** Keeps a cell in `unwritten` until the store has answered. */
+  private noting(key: Buffer, cell: Buffer, sink: WriteSink): WriteSink {
+    this.unwritten.set(key.toString('latin1'), cell)
+    return {
+      onWritten: (token, newest, at) => {
+        this.forget(key, cell)
+        sink.onWritten(token, newest, at)
+      },
+      onWriteFailed: (token, error) => {
+        this.forget(key, cell)
+        sink.onWriteFailed(token, error)
+      },
+    }
   }
 
-  /** @returns undefined if this replica lacks the cell that the difference was made from. */
-  private changed({ partition, key, base, difference }: SerialChange): Promise<Buffer | undefined> {
-    this.checkOpen(partition)
-    return new Promise((resolve, reject) => {
-      const sink: ReadSink = {
-        onRead(_token, cell, at) {
-          const isBase = cell !== undefined && isNamedBy(cell, at, base)
-          try {
-            resolve(isBase ? applyDifference(cell, at, difference) : undefined)
-          } catch (error) {
-            // The coordinator had another earlier cell. It sends the whole new cell instead.
-            if (error instanceof RangeError) resolve(undefined)
-            else reject(error)
-          }
-        },
-        onReadFailed: (_token, error) => reject(error),
-      }
-      const hash = keyHash(key, 0, key.length)
-      this.parts.store.read(key, 0, key.length, partition, hash, sink, 0)
-    })
+  private forget(key: Buffer, cell: Buffer): void {
+    const name = key.toString('latin1')
+    if (this.unwritten.get(name) === cell) this.unwritten.delete(name)
   }
 
   /**
-   * Makes a promise, which replaces an earlier one about the key. It binds immediately. Resolves
-   * once the promise is durable.
+   * Promises a step's ballot, in place of an earlier one for the key. It binds immediately.
+   * Resolves once the promise is durable.
    */
-  private promise(
-    partition: number,
-    hash: number,
-    key: Buffer,
-    ballot: Buffer,
-    isHeld: boolean,
-  ): Promise<void> {
-    const earlier = this.parts.local.promises.of(hash, key)
-    invariant(earlier === undefined || mayReplace(earlier, ballot), 'promises never fall')
+  private promise({ partition, key, ballot }: Step, hash: number, isHeld: boolean): Promise<void> {
+    const { local, log, monotonicMs } = this.parts
+    const earlier = local.promises.of(hash, key)
+    invariant(earlier === undefined || mayReplace(earlier, ballot!), 'promises never fall')
     const promise: OpenPromise = {
       partition,
       hash,
-      key: Buffer.from(key),
-      ballot: Buffer.from(ballot),
-      madeMs: this.parts.monotonicMs(),
-      ...(isHeld && { isLocked: true }),
+      key: copyOf(key, 0, key.length),
+      ballot: copyOfStamp(ballot!, 0),
+      madeMs: monotonicMs(),
+      isLocked: isHeld,
     }
-    this.parts.local.promises.add(promise)
-    return this.parts.log.keep(promise)
+    local.promises.add(promise)
+    return log.keep(promise)
   }
 
-  async look({ partition, key, known }: SerialLook): Promise<SerialLooked> {
-    this.checkOpen(partition)
-    return this.read(partition, keyHash(key, 0, key.length), key, known)
-  }
-
-  /**
-   * Refuses calls about a partition that must still be emptied. Its cells are from an earlier time
-   * when this node held the partition, and may have been deleted elsewhere since.
-   * @throws CassioError CASSIO_OVERLOADED.
-   */
-  private checkOpen(partition: number): void {
-    if (!this.parts.local.closed.has(partition)) return
-    throw new CassioError('CASSIO_OVERLOADED', 'the partition is being emptied')
+  /** All steps whose promises share a write of the log also share the wait for it. */
+  private afterKept(kept: Promise<void>, waiter: PromiseWaiter): void {
+    if (kept === this.kept) {
+      this.waiting.push(waiter)
+      return
+    }
+    const waiting = [waiter]
+    this.kept = kept
+    this.waiting = waiting
+    const take = () => {
+      if (this.kept === kept) this.kept = undefined
+      return waiting.splice(0)
+    }
+    kept.then(
+      () => {
+        for (const each of take()) each.onKept()
+      },
+      (error) => {
+        for (const each of take()) each.onWriteFailed(0, error)
+      },
+    )
   }
 
   private cutoffOf(partition: number): Buffer {
@@ -172,39 +222,100 @@ export class SerialReplica implements SerialPeer {
     return cutoff
   }
 
-  /** @throws CassioError CASSIO_STAMP_AHEAD. */
-  private judge(stamp: Buffer): void {
+  /** Makes this node's later stamps exceed a stamp. @returns false if it is too far ahead. */
+  private observes(stamps: Buffer, at: number): boolean {
     const { stamper } = this.parts
-    if (stamper.isTooFarAhead(stamp, 0)) {
-      const message = "the operation is stamped too far ahead of this node's clock"
-      throw new CassioError('CASSIO_STAMP_AHEAD', message)
-    }
-    stamper.observe(stamp, 0)
-  }
-
-  /** @param known The stamp of a cell that the caller has. That cell is not returned. */
-  private read(
-    partition: number,
-    hash: number,
-    key: Buffer,
-    known: Buffer | undefined,
-  ): Promise<SerialLooked> {
-    return new Promise((resolve, reject) => {
-      const sink: ReadSink = {
-        onRead(_token, cell, at) {
-          if (cell === undefined) resolve({})
-          else if (known !== undefined && isNamedBy(cell, at, known)) {
-            resolve({ isKnown: true })
-          } else resolve({ cell: Buffer.from(cell.subarray(at, at + cellSize(cell, at))) })
-        },
-        onReadFailed: (_token, error) => reject(error),
-      }
-      this.parts.store.read(key, 0, key.length, partition, hash, sink, 0)
-    })
+    if (stamper.isTooFarAhead(stamps, at)) return false
+    stamper.observe(stamps, at)
+    return true
   }
 }
 
-/** A round asks again with the same ballot if the cell did not fit into a batch of answers. */
+/** The read of a prepare or a look. */
+class Reading implements ReadSink, PromiseWaiter {
+  constructor(
+    private readonly parts: SerialReplicaParts,
+    private readonly step: Step,
+    private readonly hash: number,
+    private readonly sink: StepSink,
+    private readonly token: number,
+  ) {}
+
+  begin(): void {
+    const { key, partition } = this.step
+    this.parts.store.read(key, 0, key.length, partition, this.hash, this, 0)
+  }
+
+  onKept(): void {
+    this.begin()
+  }
+
+  onRead(_: number, cell: Buffer | undefined, at: number): void {
+    const { ballot, known, partition } = this.step
+    const answer = new StepAnswer()
+    if (cell !== undefined) {
+      if (ballot !== undefined && !isLater(ballot, 0, cell, at + CELL_STAMP_AT)) {
+        answer.above = copyOfStamp(cell, at + CELL_STAMP_AT)
+      } else if (known !== undefined && isNamedBy(cell, at, known)) answer.isKnown = true
+      else answer.cell = cell.subarray(at, at + cellSize(cell, at))
+    }
+    // This comes after the read, which may have missed a tombstone that was just purged.
+    if (ballot !== undefined) answer.fenceMs = this.parts.local.forgottenMs(partition, this.hash)
+    this.sink.onAnswer(this.token, answer)
+  }
+
+  onReadFailed(_: number, error: CassioError): void {
+    this.sink.onFailed(this.token, error)
+  }
+
+  onWriteFailed(_: number, error: CassioError): void {
+    this.sink.onFailed(this.token, error)
+  }
+}
+
+/** An accept that waits until its cell is durable, and the promise of its next ballot, if any. */
+class Writing implements WriteSink, PromiseWaiter {
+  private answer = TAKEN
+
+  /** @param left How many writes it waits for. */
+  constructor(
+    private readonly sink: StepSink,
+    private readonly token: number,
+    private left: number,
+  ) {}
+
+  onWritten(_: number, newest: Buffer | undefined, at: number): void {
+    if (newest !== undefined) this.answer = refusalAbove(copyOfStamp(newest, at + CELL_STAMP_AT))
+    this.onKept()
+  }
+
+  onKept(): void {
+    this.left -= 1
+    if (this.left === 0) this.sink.onAnswer(this.token, this.answer)
+  }
+
+  onWriteFailed(_: number, error: CassioError): void {
+    if (this.left <= 0) return
+    this.left = 0
+    this.sink.onFailed(this.token, error)
+  }
+}
+
+/** @returns undefined unless the step's difference was made from this cell. */
+function changedCell(base: Buffer, at: number, step: Step): Buffer | undefined {
+  if (!isNamedBy(base, at, step.known!)) return undefined
+  try {
+    const cell = applyDifference(base, at, step.difference!)
+    const isValid = cellFault(cell, 0, cell.length) === undefined
+    return isValid && compareKeyOf(cell, 0, step.key) === 0 ? cell : undefined
+  } catch (error) {
+    // The coordinator had another earlier cell. It sends the whole new cell instead.
+    if (error instanceof RangeError) return undefined
+    throw error
+  }
+}
+
+/** Earlier releases ask again with the same ballot if the cell did not fit into their answer. */
 function mayReplace(promise: OpenPromise, ballot: Buffer): boolean {
   return isLater(ballot, 0, promise.ballot, 0) || ballot.equals(promise.ballot)
 }
@@ -212,4 +323,13 @@ function mayReplace(promise: OpenPromise, ballot: Buffer): boolean {
 /** Whether a cell is the one that another node has under this stamp. */
 function isNamedBy(cell: Buffer, at: number, stamp: Buffer): boolean {
   return !hasGivenStamp(cell, at) && compareStamps(cell, at + CELL_STAMP_AT, stamp, 0) === 0
+}
+
+function beingEmptied(): CassioError {
+  return new CassioError('CASSIO_OVERLOADED', 'the partition is being emptied')
+}
+
+function stampAhead(): CassioError {
+  const message = "the operation is stamped too far ahead of this node's clock"
+  return new CassioError('CASSIO_STAMP_AHEAD', message)
 }

@@ -34,20 +34,18 @@ import type { OpenPromise } from '../replica/promises'
 import { type KeyState, keyStateOf, type Task } from './advance'
 import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
-import { electorateOf } from './electorate'
+import { type Electorate, type ElectorateParts, electorateOf } from './electorate'
+import { Hedges } from './hedges'
 import type { Home, Place, Visit } from './home'
 import type { HomeAnswer, Luggage } from './home-call'
 import { ImmediateChanges } from './immediate-changes'
 import { KnownCells } from './known-cells'
 import { type PaxosTuning, paxosTuning } from './paxos-tuning'
-import { PeerBatches } from './peer-batches'
-import type { Electorate } from './round'
-import { SERIAL_PEERS } from './serial-calls'
 import { SerialCoordinator, tracedRounds } from './serial-coordinator'
-import type { SerialPeer } from './serial-peer'
 import { SerialReplica } from './serial-replica'
 import { SoleReplica } from './sole-replica'
-import { SpareReplicas } from './spare-replicas'
+import { StepSender } from './step-sender'
+import { StepService } from './step-service'
 
 export interface SerialServiceParts {
   readonly store: CellStore
@@ -88,6 +86,8 @@ export interface OperationOptions {
 const FINISH_MS = 5_000
 /** At most this many abandoned rounds are finished at a time. */
 const FINISHED_MAX = 32
+/** `newToken` builds each name here. Its counter stays 0. */
+const TOKEN = Buffer.alloc(STAMP_BYTES)
 const IDLE_SLOTS = 4_096
 /** How late another node's timers may run. */
 const GRACE_MS = 20
@@ -116,17 +116,16 @@ export class SerialService {
   onLocked: (key: Buffer, lock: KeyLock) => void = () => {}
   readonly tuning: PaxosTuning
   readonly headers: Headers
+  readonly sender: StepSender
+  readonly steps: StepService
   /** Undefined as long as the cluster has no datacenters. */
   home: Home | undefined
   private view: ClusterView | undefined
-  private readonly own: SerialPeer
   private readonly coordinator: SerialCoordinator
   private readonly immediate: ImmediateChanges
-  private readonly batches: PeerBatches
-  private readonly known: KnownCells
+  private readonly electorateParts: ElectorateParts
   private readonly contended: ContendedKeys
   private readonly sole: SoleReplica
-  private readonly spares: SpareReplicas
   /** By the key's hash: 1 if the last operation on the key found nothing to change. */
   private readonly idle = new Uint8Array(IDLE_SLOTS)
   private timer: Timer | undefined
@@ -142,17 +141,18 @@ export class SerialService {
   private closing: Promise<void> | undefined
 
   constructor(private readonly parts: SerialServiceParts) {
-    const { store, local, log, stamper, time, ports } = parts
+    const { store, local, log, stamper, calls, hints, time, ports } = parts
     this.contended = new ContendedKeys(tuningOf(ports))
     const tuning = paxosTuning(ports, parts.totalMemoryBytes)
     this.tuning = tuning
-    this.known = new KnownCells(tuning)
-    this.batches = new PeerBatches(parts.calls, tuning)
     const monotonicMs = () => ports.clock.monotonicMs()
-    const replica = new SerialReplica({ store, local, log, stamper, monotonicMs })
+    const replica = new SerialReplica({ store, local, log, stamper, monotonicMs, tuning })
     this.sole = new SoleReplica({ store, local, tuning })
-    this.spares = new SpareReplicas({ timers: ports.timers, time, known: this.known, tuning })
-    this.own = SERIAL_PEERS.current(replica, () => this.view)
+    const spreader = () => this.home?.spreader
+    this.steps = new StepService({ replica, view: () => this.view, spreader, time })
+    this.sender = new StepSender({ own: this.steps, calls, timers: ports.timers, time })
+    const [known, hedges] = [new KnownCells(tuning), new Hedges(ports.timers, time)]
+    this.electorateParts = { sender: this.sender, hints, known, hedges, tuning }
     this.headers = new Headers({
       store,
       local,
@@ -222,11 +222,12 @@ export class SerialService {
 
   private openHome(): Home {
     const { store, local, calls, hints, counters, time, ports } = this.parts
-    const { own, batches, known, tuning } = this
+    const { sender, tuning } = this
     const { Home } = require('./home') as typeof import('./home')
-    const parts = { store, own, calls, batches, hints, known, timers: ports.timers, time, tuning }
+    const parts = { store, sender, calls, hints, timers: ports.timers, time, tuning }
     const home = new Home({ ...parts, counters, serial: this, view: () => this.view! })
     local.guard = home.guard
+    sender.trips = home.trips
     return home
   }
 
@@ -489,10 +490,10 @@ export class SerialService {
 
   /**
    * The number of operations in progress, here or on nodes that they were passed on to, and of
-   * cells that spare replicas have yet to get, or that headers list.
+   * cells that other datacenters have yet to get, or that headers list.
    */
   get inFlight(): number {
-    const background = this.spares.size + this.headers.inFlight + (this.home?.inFlight ?? 0)
+    const background = this.headers.inFlight + (this.home?.inFlight ?? 0)
     return this.coordinator.size + this.immediate.size + this.passedOn + this.awaiting + background
   }
 
@@ -740,27 +741,15 @@ export class SerialService {
     }
   }
 
-  /**
-   * Serves another node's call. @returns undefined if the method is not about atomic operations.
-   */
-  serve(view: ClusterView, method: string, params: unknown): Promise<unknown> | undefined {
-    const holds = (partition: number) =>
-      partition >= 0 &&
-      partition < view.map.versions.length &&
-      view.rowOf(partition).targets.includes(view.ownIndex)
-    return (
-      SERIAL_PEERS.serve(this.own, holds, method, params) ?? this.home?.serve(holds, method, params)
-    )
-  }
-
   /** Ends all operations. Resolves once everything that this node has promised is durable. */
   close(): Promise<void> {
     this.closed = true
     this.timer?.cancel()
     this.coordinator.close()
     this.immediate.close()
-    this.spares.close()
+    this.electorateParts.hedges.close()
     this.home?.close()
+    this.sender.close()
     this.headers.close()
     this.closing ??= this.parts.log.close()
     return this.closing
@@ -775,17 +764,11 @@ export class SerialService {
 
   /** @throws CassioError CASSIO_UNAVAILABLE. */
   private electorate(partition: number, span?: Span, level?: ConsistencyCode): Electorate {
-    const { hints } = this.parts
     const view = this.view!
     const unsupported = this.findUnsupported(view)
     if (unsupported !== undefined) throw unsupportedError(unsupported)
-    const { own, known, spares, home } = this
-    const parts = { own, calls: home?.trips ?? this.batches, hints, known, spares, home }
-    if (span === undefined) return electorateOf(view, partition, parts, level)
-    return electorateOf(view, partition, {
-      ...parts,
-      ...tracedRounds().tracedReplicas(span, parts),
-    })
+    const electorate = electorateOf(view, partition, this.electorateParts, this.home, level)
+    return span === undefined ? electorate : tracedRounds().tracedElectorate(span, electorate)
   }
 
   /**
@@ -827,7 +810,7 @@ export class SerialService {
 
   /** Returns the name of an operation that begins now. */
   newToken(): StampText {
-    const token = Buffer.alloc(STAMP_BYTES)
+    const token = TOKEN
     token.writeUIntBE(Math.floor(this.parts.stamper.hybridMs), 0, 6)
     for (let at = STAMP_BYTES / 2; at < STAMP_BYTES; at += 4) {
       token.writeUInt32BE(Math.floor(this.parts.ports.random.unit() * 2 ** 32), at)

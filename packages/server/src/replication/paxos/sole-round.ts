@@ -85,7 +85,7 @@ export function advanceAlone(
   const done = advance({
     key,
     newest,
-    forgotten: fenceMs === 0 ? NEVER : forgottenBy([{ fenceMs }]),
+    forgotten: fenceMs === 0 ? NEVER : forgottenBy(fenceMs),
     ballot,
     tasks,
     wallMs,

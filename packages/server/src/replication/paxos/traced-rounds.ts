@@ -1,7 +1,8 @@
 import type { Span, Tracing } from '../../base/telemetry/tracing'
-import type { ElectorateParts } from './electorate'
+import type { Electorate } from './electorate'
 import type { Job } from './key-queue'
 import type { RoundResult } from './round'
+import { type Acceptor, STEP_METHODS, type StepSink } from './step'
 
 /** The spans of one round. A round serves many operations, of which any may be traced. */
 export class RoundTrace {
@@ -34,25 +35,30 @@ export class RoundTrace {
   }
 }
 
-/** Returns the ways to the replicas, with a child of `span` for each call. */
-export function tracedReplicas(
-  span: Span,
-  { own, calls }: Pick<ElectorateParts, 'own' | 'calls'>,
-): Pick<ElectorateParts, 'own' | 'calls'> {
-  const around = <Answer>(name: string, call: () => Promise<Answer>) =>
-    span.child(name)?.endWith(call()) ?? call()
+/** Returns the same electorate, with a child of `span` for each step. */
+export function tracedElectorate(span: Span, electorate: Electorate): Electorate {
+  return { ...electorate, replicas: electorate.replicas.map((each) => tracedAcceptor(span, each)) }
+}
+
+function tracedAcceptor(span: Span, acceptor: Acceptor): Acceptor {
+  const send: Acceptor['send'] = (step, sink, token) => {
+    // The span of a step to another node begins and ends on the wire.
+    if (acceptor.isRemote) span.carry(step)
+    const child = acceptor.isRemote ? undefined : span.child(STEP_METHODS[step.kind])
+    acceptor.send(step, child === undefined ? sink : ending(child, sink), token)
+  }
+  return { ...acceptor, send }
+}
+
+function ending(span: Span, sink: StepSink): StepSink {
   return {
-    own: {
-      prepare: (call) => around('serial-prepare', () => own.prepare(call)),
-      accept: (call) => around('serial-accept', () => own.accept(call)),
-      acceptChange: (call) => own.acceptChange(call),
-      look: (call) => around('serial-look', () => own.look(call)),
+    onAnswer: (token, answer) => {
+      span.end()
+      sink.onAnswer(token, answer)
     },
-    calls: {
-      call: (peer, method, params, timeoutMs) => {
-        span.carry(params as object)
-        return calls.call(peer, method, params, timeoutMs)
-      },
+    onFailed: (token, error) => {
+      span.fail(error.code ?? 'CASSIO_INTERNAL')
+      sink.onFailed(token, error)
     },
   }
 }

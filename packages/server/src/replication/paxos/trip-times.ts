@@ -1,5 +1,4 @@
-import { type ControlMethod, LatencyEstimate, type ReplicaQuorum } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../base/transport/peer-calls'
+import { LatencyEstimate, type ReplicaQuorum } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../base/transport/peer-link'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 
@@ -7,37 +6,17 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 const TRIP_MS_MAX = 1_000
 
 /**
- * Times this node's calls to replicas in other datacenters, so that rounds can wait in proportion.
+ * Times this node's steps to replicas in other datacenters, so that rounds can wait in proportion.
  * A round trip within the datacenter counts as 0.
  */
-export class TripTimes implements Pick<PeerCalls, 'call'> {
+export class TripTimes {
   private readonly estimates = new WeakMap<PeerLink, LatencyEstimate>()
-  private lastId = 0
 
-  constructor(
-    private readonly calls: Pick<PeerCalls, 'call'>,
-    private readonly time: { readonly nowMs: number },
-  ) {}
-
-  async call(
-    peer: PeerLink | undefined,
-    method: ControlMethod,
-    params: unknown,
-    timeoutMs: number,
-  ): Promise<unknown> {
-    if (peer === undefined) return this.calls.call(peer, method, params, timeoutMs)
+  /** Returns the estimate that the steps to a node feed. */
+  estimateOf(peer: PeerLink): LatencyEstimate {
     const estimate = this.estimates.get(peer) ?? new LatencyEstimate()
     this.estimates.set(peer, estimate)
-    this.lastId += 1
-    const id = this.lastId
-    estimate.onAsked(id, this.time.nowMs)
-    try {
-      const answer = await this.calls.call(peer, method, params, timeoutMs)
-      estimate.onAnswer(id, this.time.nowMs)
-      return answer
-    } finally {
-      estimate.forget(id)
-    }
+    return estimate
   }
 
   /** The usual round trip to a member. 0 if it has not been measured. */

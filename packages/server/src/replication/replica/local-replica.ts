@@ -112,7 +112,7 @@ export class LocalReplica {
   /**
    * Passes a cell to the store.
    *
-   * @param parent See `SerialAccept`.
+   * @param parent See `Step`.
    * @returns undefined if the store has accepted the cell. Only then is `sink` called later.
    * Otherwise the refusal: `fenced`, `promised`, `proven` (for repairs), or another one.
    */

@@ -1,5 +1,14 @@
-import { type Disk, type DiskFile, type Tuning, tuningOf } from '@cassiopeia/env'
-import { CassioError, crc32, invariant, keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
+import { type Disk, type DiskFile, type Ports, type Timers, tuningOf } from '@cassiopeia/env'
+import {
+  CassioError,
+  copyBytes,
+  crc32,
+  invariant,
+  keyHash,
+  STAMP_BYTES,
+  writeUint16,
+  writeUint32,
+} from '@cassiopeia/protocol'
 import {
   type InlineWrites,
   isDiskFull,
@@ -31,7 +40,7 @@ const FILE_BYTES_MAX = 1024 * 1024
 const UPGRADED_AT = 7
 
 interface Batch {
-  readonly records: Buffer[]
+  readonly promises: OpenPromise[]
   readonly kept: Promise<void>
   resolve(): void
   reject(error: unknown): void
@@ -54,6 +63,7 @@ export class PromiseLog {
     private isUpgraded: boolean,
     private readonly inline: InlineWrites | undefined,
     private readonly bytesMax: number,
+    private readonly timers: Pick<Timers, 'soon'> | undefined,
   ) {}
 
   /**
@@ -67,6 +77,7 @@ export class PromiseLog {
   /**
    * Reads the file into `promises`.
    * @param inline Without it, threads do all writes.
+   * @param ports Without timers, a write waits only for the running code, not for the whole turn.
    * @throws CassioError CASSIO_CORRUPT; the disk's errors.
    */
   static async open(
@@ -75,7 +86,7 @@ export class PromiseLog {
     promises: Promises,
     isSynced: boolean,
     inline?: InlineWrites,
-    tuning: Tuning = tuningOf({}),
+    ports: Partial<Pick<Ports, 'tuning' | 'timers'>> = {},
   ): Promise<PromiseLog> {
     const kept = await readIfExists(disk, path)
     for (const promise of decode(kept, path)) promises.add(promise)
@@ -85,8 +96,9 @@ export class PromiseLog {
       return { file: undefined, bytes: Number.POSITIVE_INFINITY }
     })
     const { file, bytes } = await begun
-    const max = tuning.threshold('replica.promise-log-bytes', FILE_BYTES_MAX, 256)
-    return new PromiseLog(disk, path, promises, isSynced, file, bytes, isUpgraded, inline, max)
+    const max = tuningOf(ports).threshold('replica.promise-log-bytes', FILE_BYTES_MAX, 256)
+    const rest = [isUpgraded, inline, max, ports.timers] as const
+    return new PromiseLog(disk, path, promises, isSynced, file, bytes, ...rest)
   }
 
   /** Records that all nodes support SERIAL operations. */
@@ -109,7 +121,7 @@ export class PromiseLog {
     invariant(promise.ballot.length === STAMP_BYTES, 'a ballot is a stamp')
     this.keepUpgraded()
     this.waiting ??= newBatch()
-    this.waiting.records.push(encode(promise))
+    this.waiting.promises.push(promise)
     const { kept } = this.waiting
     this.writing ??= this.write()
     return kept
@@ -122,13 +134,14 @@ export class PromiseLog {
   }
 
   private async write(): Promise<void> {
-    // Waits for other promises of this turn, so that they share the write.
-    await Promise.resolve()
+    const { timers } = this
     while (this.waiting !== undefined) {
+      // Waits for other promises of this turn, so that they share the write.
+      await (timers && new Promise<void>((resolve) => timers.soon(resolve)))
       const batch = this.waiting
       this.waiting = undefined
       try {
-        await this.append(batch.records)
+        await this.append(encode(batch.promises))
         batch.resolve()
       } catch (error) {
         batch.reject(isDiskFull(error) ? diskFull(error) : error)
@@ -137,21 +150,22 @@ export class PromiseLog {
     this.writing = undefined
   }
 
-  private async append(records: readonly Buffer[]): Promise<void> {
+  private async append(records: Buffer): Promise<void> {
     if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
     if (this.bytes > this.bytesMax) {
       const before = this.file
       Object.assign(this, await begin(this.disk, this.path, this.promises, this.isUpgraded))
       await before?.close()
+      // A sync is cheaper if it does not change the file's size. Zeros end the records.
+      if (this.isSynced) await this.file!.preallocate(this.bytesMax).catch(() => {})
     }
     const { file } = this
     invariant(file !== undefined, 'a log without a file begins a new one')
-    const bytes = records.reduce((sum, { length }) => sum + length, 0)
-    // A sync needs a thread anyway.
-    const inline = this.isSynced ? undefined : this.inline
+    const { inline } = this
+    const bytes = records.length
     try {
-      if (inline?.takes(bytes) === true) inline.run(() => file.appendSync(records))
-      else await file.append(records)
+      if (inline?.takes(bytes) === true) inline.run(() => file.appendSync([records]))
+      else await file.append([records])
     } catch (error) {
       // An incomplete record would hide those after it.
       await file.truncate(this.bytes)
@@ -174,7 +188,7 @@ async function begin(
   const written = await disk.open(aside, 'create')
   const header = Buffer.from(HEADER)
   header[UPGRADED_AT] = Number(isUpgraded)
-  const parts = [header, ...[...promises.all()].map(encode)]
+  const parts = [header, encode([...promises.all()])]
   try {
     await written.append(parts)
     await syncFile(written)
@@ -199,14 +213,21 @@ async function readIfExists(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-function encode({ partition, key, ballot }: OpenPromise): Buffer {
-  const record = Buffer.allocUnsafe(KEY_AT + key.length)
-  record.writeUInt16BE(key.length, 4)
-  record.writeUInt32BE(partition, 6)
-  ballot.copy(record, BALLOT_AT)
-  key.copy(record, KEY_AT)
-  record.writeUInt32BE(crc32(record.subarray(4)), 0)
-  return record
+function encode(promises: readonly OpenPromise[]): Buffer {
+  const records = Buffer.allocUnsafe(
+    promises.reduce((sum, { key }) => sum + KEY_AT + key.length, 0),
+  )
+  let at = 0
+  for (const { partition, key, ballot } of promises) {
+    const end = at + KEY_AT + key.length
+    writeUint16(records, at + 4, key.length)
+    writeUint32(records, at + 6, partition)
+    copyBytes(ballot, 0, STAMP_BYTES, records, at + BALLOT_AT)
+    copyBytes(key, 0, key.length, records, at + KEY_AT)
+    writeUint32(records, at, crc32(records.subarray(at + 4, end)))
+    at = end
+  }
+  return records
 }
 
 function* decode(bytes: Buffer, path: string): Generator<OpenPromise> {
@@ -238,5 +259,5 @@ function newBatch(): Batch {
   const kept = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject }
   })
-  return { records: [], kept, ...settle }
+  return { promises: [], kept, ...settle }
 }

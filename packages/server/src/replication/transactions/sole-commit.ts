@@ -100,7 +100,7 @@ export class SoleCommit {
       run: () => ({ next, result: undefined }),
     }
     const fenceMs = this.options.sole.forgottenMs(found.partition, found.hash)
-    const forgotten = found.cell === undefined ? forgottenBy([{ fenceMs }]) : NEVER
+    const forgotten = found.cell === undefined ? forgottenBy(fenceMs) : NEVER
     return advance({ key, newest: found.cell, forgotten, ballot, tasks: [task], wallMs }).cell
   }
 }

@@ -12,7 +12,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
-import type { Step, Tracing } from '../../base/telemetry/tracing'
+import type { TracedStep, Tracing } from '../../base/telemetry/tracing'
 import type { KeyState } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
 import { KeyLocks, PATIENCE_MS, PATIENCE_TRIPS } from './key-locks'
@@ -398,7 +398,7 @@ export class TwoPhaseCommit {
   }
 
   /** Begins a step in the traces of the transactions that use these keys. */
-  private step(name: string, used: readonly { readonly key: Buffer }[]): Step | undefined {
+  private step(name: string, used: readonly { readonly key: Buffer }[]): TracedStep | undefined {
     return this.ports.tracing?.step(
       name,
       used.map(({ key }) => key),

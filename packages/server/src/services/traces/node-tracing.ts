@@ -13,10 +13,16 @@ import {
 import type { Counters } from '../../base/common/counters'
 import type { TraceOptions } from '../../base/common/trace-options'
 import { VERSION } from '../../base/common/version'
-import type { Span, SpanAttributes, Step, TracedPeer, Tracing } from '../../base/telemetry/tracing'
+import type {
+  Span,
+  SpanAttributes,
+  TracedPeer,
+  TracedStep,
+  Tracing,
+} from '../../base/telemetry/tracing'
 import type { Link, LinkOwner } from '../../base/transport/link'
 import type { Coordination } from '../../replication/coordinator/coordination'
-import { type BatchedCall, CALLS_MAX } from '../../replication/paxos/peer-batches'
+import { CALLS_MAX } from '../../replication/paxos/compat/served-batches'
 import { OpenRequests, replicaId } from './open-requests'
 import { type NodeSpan, SpanKind, SpanSource } from './span'
 import { SpanExporter } from './span-exporter'
@@ -84,7 +90,7 @@ export class NodeTracing implements Tracing {
     return this.source.carried.get(carrier)?.open
   }
 
-  step(name: string, keys: Iterable<Buffer>): Step | undefined {
+  step(name: string, keys: Iterable<Buffer>): TracedStep | undefined {
     const children = new Map<NodeSpan, NodeSpan | undefined>()
     for (const key of keys) {
       const parent = this.spanOf(key)
@@ -127,7 +133,7 @@ export class NodeTracing implements Tracing {
     const parent = operation?.requester.spanOf?.(operation.token) as NodeSpan | undefined
     if (parent === undefined) return
     const span = parent.child(TRACED_REQUESTS.get(type)!.name, addressOf(peer), SpanKind.client)
-    if (span !== undefined) this.announce(peer, sequence, replicaId(sequence), [span], deadlineMs)
+    if (span !== undefined) this.announce(peer, sequence, replicaId(sequence), span, deadlineMs)
   }
 
   onPeerCall(
@@ -137,14 +143,8 @@ export class NodeTracing implements Tracing {
     params: unknown,
     deadlineMs: number,
   ): void {
-    const calls: readonly BatchedCall[] =
-      method === 'serial-many' ? (params as { calls: BatchedCall[] }).calls : [[method, params]]
-    const spans: NodeSpan[] = []
-    for (const [name, each] of calls) {
-      const span = this.parentOf(each)?.child(name, addressOf(peer), SpanKind.client)
-      if (span !== undefined) spans.push(span)
-    }
-    if (spans.length > 0) this.announce(peer, id, id, spans, deadlineMs)
+    const span = this.parentOf(params)?.child(method, addressOf(peer), SpanKind.client)
+    if (span !== undefined) this.announce(peer, id, id, span, deadlineMs)
   }
 
   /** Called with each message on a connection that this node has dialled. */
@@ -162,7 +162,7 @@ export class NodeTracing implements Tracing {
     return this.exporter.close()
   }
 
-  /** A round's call carries its span, even after the round. A forwarded call has keys that do. */
+  /** A step carries its span, even after the round. A forwarded call has keys that do. */
   private parentOf(params: unknown): NodeSpan | undefined {
     if (typeof params !== 'object' || params === null) return undefined
     const own = this.source.carried.get(params)
@@ -176,12 +176,12 @@ export class NodeTracing implements Tracing {
     peer: TracedPeer,
     wireId: number,
     id: number,
-    spans: readonly NodeSpan[],
+    span: NodeSpan,
     deadlineMs: number,
   ): void {
-    if (!this.open.add(peer, id, spans, deadlineMs)) return
+    if (!this.open.add(peer, id, [span], deadlineMs)) return
     if (featureLevelOf(this.coordination?.view?.map) < FeatureLevel.traces) return
-    for (const span of spans) peer.link!.send(MessageType.TRACE, encodeTrace(wireId, span))
+    peer.link!.send(MessageType.TRACE, encodeTrace(wireId, span))
   }
 }
 

@@ -24,7 +24,7 @@ const OUTCOMES: ReadonlyMap<number, string> = new Map(
 )
 const ANSWERS: ReadonlySet<number> = new Set([
   ...[MessageType.FOUND, MessageType.NOT_FOUND, MessageType.WRITTEN],
-  ...[MessageType.RESULT, MessageType.FAULT],
+  ...[MessageType.RESULT, MessageType.FAULT, MessageType.STEP_ACK],
 ])
 
 interface OpenRequest {

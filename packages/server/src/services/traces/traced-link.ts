@@ -33,6 +33,7 @@ export const TRACED_REQUESTS: ReadonlyMap<number, RequestLayout> = new Map<numbe
   [MessageType.GET, { ...Request, name: 'get' }],
   [MessageType.PUT, { ...Request, name: 'put' }],
   [MessageType.CALL, { ...Call, name: 'call' }],
+  [MessageType.STEP, { ...Call, name: 'step' }],
   [MessageType.READ, { ...TO_REPLICA, name: 'replica read' }],
   [MessageType.WRITE, { ...TO_REPLICA, name: 'replica write' }],
   [MessageType.RELAY, { ...TO_REPLICA, name: 'replica write' }],

@@ -4,7 +4,7 @@ import { chooseSeed } from '../../../../../test/seed'
 import type { PeerLink } from '../../../src/base/transport/peer-link'
 import { LEADER } from '../../../src/cluster/members/leader-calls'
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
-import { SERIAL_PEERS } from '../../../src/replication/paxos/serial-calls'
+import { SERIAL_PEERS } from '../../../src/replication/paxos/compat/serial-calls'
 import { REPAIR } from '../../../src/replication/repair/repair-calls'
 import { WATCH_PEERS } from '../../../src/replication/watch/watch-calls'
 
@@ -18,7 +18,7 @@ const REPAIR_METHODS = [
 ]
 const INTERFACES = [
   ['repair', REPAIR, REPAIR_METHODS],
-  ['serial', SERIAL_PEERS, ['prepare', 'accept', 'acceptChange', 'look']],
+  ['serial', SERIAL_PEERS, ['prepare', 'accept', 'acceptChange', 'look', 'spread']],
   ['leader', LEADER, ['members', 'join', 'access', 'move-report', 'move-damage']],
   ['watch', WATCH_PEERS, ['changes', 'poll']],
 ] as const

@@ -2,6 +2,7 @@ import type { CassioClient } from '@cassiopeia/client'
 import { partitionOfKey } from '@cassiopeia/placement'
 import { cellKey, isSerial, ReplicaOutcome } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
+import { askReplica, Step, StepKind, stepWith } from '../../../src/replication/paxos/step'
 import type { LocalReplica } from '../../../src/replication/replica/local-replica'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -83,7 +84,8 @@ export function loseDecided(cluster: SimulatedCluster): void {
 export function acceptIn(cluster: SimulatedCluster, node: number, cell: Buffer): Promise<unknown> {
   const { map, table } = cluster.node(node).context.view
   const partition = partitionOfKey(cellKey(cell, 0), table.partitionBits)
-  return partsOf(cluster, node).serial.own.accept({ epoch: map.epoch, partition, cell })
+  const accept = stepWith(StepKind.accept, { epoch: map.epoch, partition }, cell)
+  return askReplica(partsOf(cluster, node).serial.steps, accept)
 }
 
 /** Returns the cell that each of these nodes has of a key. */
@@ -95,8 +97,8 @@ export function cellsIn(
   const key = Buffer.from(name)
   const cellOf = async (node: number) => {
     const { map, table } = cluster.node(node).context.view
-    const look = { epoch: map.epoch, partition: partitionOfKey(key, table.partitionBits), key }
-    return (await partsOf(cluster, node).serial.own.look(look)).cell
+    const look = new Step(StepKind.look, map.epoch, partitionOfKey(key, table.partitionBits), key)
+    return (await askReplica(partsOf(cluster, node).serial.steps, look)).cell
   }
   return cluster.run(Promise.all(nodes.map(cellOf)))
 }

@@ -2,18 +2,18 @@ import type { CassioError } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../../test/tiers'
 import { ClientSession } from '../../../src/protocols/native/client-session'
 import type { HomeCall } from '../../../src/replication/paxos/home-call'
-import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import { ask, type Question } from '../../protocols/http/http-client'
 import { errorText, type RespClient } from '../../protocols/redis/resp-client'
 import { numbered } from '../../services/collections/support'
 import { partsOf } from '../transactions/internals'
 import { acceptIn, cellsIn, loseDecided, losePlain, withScene } from './home-scene'
+import { interceptSteps, recordSteps } from './steps'
 
 afterEach(() => jest.restoreAllMocks())
 
 test('home: a client outside: each atomic operation crosses the link once', async () => {
   await withScene(async (scene, cluster) => {
-    const prepare = jest.spyOn(SerialReplica.prototype, 'prepare')
+    const steps = recordSteps()
     const west = await scene.dial('west')
     const sdk = await scene.sdk('west')
     const multi = () => {
@@ -31,11 +31,8 @@ test('home: a client outside: each atomic operation crosses the link once', asyn
     const east = await scene.dial('east')
     expect(await scene.trips(() => east.ask('INCR', 'a'))).toEqual([4, 0])
 
-    const outside = cluster.nodesIn('west').map((node) => partsOf(cluster, node).local)
-    const asked = prepare.mock.contexts.map(
-      (replica) => Reflect.get(replica as object, 'parts').local,
-    )
-    expect(asked.filter((local) => outside.includes(local))).toEqual([])
+    const replicaOf = (node: number) => partsOf(cluster, node).serial.steps.parts.replica
+    expect(cluster.nodesIn('west').flatMap((node) => steps('prepare', replicaOf(node)))).toEqual([])
     await cluster.advance(200)
     expect(new Set((await cellsIn(cluster, 'a')).map((cell) => cell?.toString('hex'))).size).toBe(1)
     await cluster.run(sdk.disconnect())
@@ -166,15 +163,11 @@ test('home: replicas outside have a locked cell, or differ: they serve in a cut'
 test('home: a cell that only a minority has taken: no read carries it outside', async () => {
   await withScene(async (scene, cluster) => {
     const east = await scene.redis('east')
-    const { accept } = SerialReplica.prototype
     const own = partsOf(cluster, 0).local
-    const failing = jest.spyOn(SerialReplica.prototype, 'accept').mockImplementation(function (
-      this: SerialReplica,
-      call,
-    ) {
-      const { local } = Reflect.get(this, 'parts')
+    const failing = interceptSteps(['accept'], (_, serve, replica) => {
+      const { local } = Reflect.get(replica, 'parts')
       const isOtherInHome = local !== own && [1, 2].some((i) => partsOf(cluster, i).local === local)
-      return isOtherInHome ? Promise.reject(new Error('no disk')) : accept.call(this, call)
+      return isOtherInHome ? Promise.reject(new Error('no disk')) : serve()
     })
     expect(errorText(await east('SETNX', 'lock', 'mine'))).toMatch(/CASSIO_/)
     await east('CASSIO.CONSISTENCY', 'EACH_QUORUM')

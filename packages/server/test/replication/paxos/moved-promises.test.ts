@@ -16,15 +16,11 @@ import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
 import type { Effect, KeyState, Task } from '../../../src/replication/paxos/advance'
 import { perform } from '../../../src/replication/paxos/commands'
-import {
-  type Electorate,
-  type RoundResult,
-  runNextRound,
-  runRound,
-} from '../../../src/replication/paxos/round'
+import type { Electorate } from '../../../src/replication/paxos/electorate'
+import { type RoundResult, runNextRound, runRound } from '../../../src/replication/paxos/round'
 import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
-import type { SerialPeer } from '../../../src/replication/paxos/serial-peer'
 import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
+import type { Step } from '../../../src/replication/paxos/step'
 import {
   type LocalRepairParts,
   LocalRepairPeer,
@@ -37,6 +33,7 @@ import { type OpenPromise, Promises } from '../../../src/replication/replica/pro
 import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { MODEL_BITS, ModelStore } from '../repair/model-store'
 import { partitionOfKey } from './serial-world'
+import { acceptorOf, askOwn, type StepHandlers } from './steps'
 
 const KEY = Buffer.from('visits')
 const HASH = keyHash(KEY, 0, KEY.length)
@@ -68,15 +65,15 @@ function makeNode(name: string, { timers }: Pick<Ports, 'timers'>): Node {
   return { name, peer, sumsUp: true, local, voter: new SerialReplica({ ...parts, log }), kept }
 }
 
-function among(nodes: readonly Node[], lost: Partial<Record<string, keyof SerialPeer>> = {}) {
+function among(nodes: readonly Node[], lost: Partial<Record<string, keyof StepHandlers>> = {}) {
   const replicas = nodes.map(({ name, voter }) => {
     const fail = async () => {
       throw new Error('lost')
     }
     const calls = ['prepare', 'accept'] as const
     const of = (call: (typeof calls)[number]) =>
-      lost[name] === call ? fail : (params: never) => voter[call](params)
-    return { name, peer: { prepare: of('prepare'), accept: of('accept') } as unknown as SerialPeer }
+      lost[name] === call ? fail : (step: Step) => askOwn(voter, step)
+    return acceptorOf(name, { prepare: of('prepare'), accept: of('accept') })
   })
   return { epoch: 1, version: 1, partition: PARTITION, replicas, quorum: MAJORITY }
 }

@@ -1,6 +1,6 @@
-import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
+import { recordSteps } from './steps'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -9,11 +9,10 @@ test('promised ballot: commands on a busy key, one after the other: each takes o
     const client = await RespClient.dial(cluster)
     for (let i = 0; i < 6; i += 1) await cluster.run(client.ask('RPUSH', 'q', i))
     await cluster.advance(50)
-    const accept = jest.spyOn(SerialReplica.prototype, 'accept')
-    const prepare = jest.spyOn(SerialReplica.prototype, 'prepare')
+    const steps = recordSteps()
     for (let i = 0; i < 10; i += 1) await cluster.run(client.ask('RPUSH', 'q', i))
-    const cells = new Set(accept.mock.calls.map(([{ cell }]) => cell.toString('hex')))
-    expect([cells.size, prepare.mock.calls.length]).toEqual([10, 0])
+    const cells = new Set(steps('accept').map(({ cell }) => cell!.toString('hex')))
+    expect([cells.size, steps('prepare').length]).toEqual([10, 0])
   })
 })
 

@@ -16,13 +16,9 @@ import {
   REMEMBERED_MAX,
   type Task,
 } from '../../../src/replication/paxos/advance'
-import type { Electorate } from '../../../src/replication/paxos/round'
+import type { Electorate } from '../../../src/replication/paxos/electorate'
 import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
-import type {
-  PaxosAcceptor,
-  SerialAccept,
-  SerialAccepted,
-} from '../../../src/replication/paxos/serial-peer'
+import { acceptorOf, type StepHandlers } from './steps'
 
 const KEY = Buffer.from('key')
 
@@ -43,22 +39,21 @@ function plainCell(ms: number, text: string): Buffer {
 function coordinatorOf(quick: readonly number[]) {
   const overwritten = plainCell(2_000, 'plain')
   let rounds = 0
-  const peerOf = (replica: number): PaxosAcceptor => ({
+  const peerOf = (replica: number): StepHandlers => ({
     prepare: async () => {
       if (replica === 0) rounds += 1
       return rounds === 1 ? { fenceMs: 0 } : { fenceMs: 0, cell: overwritten }
     },
-    accept: async (_: SerialAccept): Promise<SerialAccepted> =>
-      rounds > 1 || quick.includes(replica) ? {} : { above: stampAt(2_000) },
+    accept: async () => (rounds > 1 || quick.includes(replica) ? {} : { above: stampAt(2_000) }),
     look: async () => ({}),
   })
   return coordinatorWith(peerOf)
 }
 
-function coordinatorWith(peerOf: (replica: number) => PaxosAcceptor): SerialCoordinator {
+function coordinatorWith(peerOf: (replica: number) => StepHandlers): SerialCoordinator {
   const electorate: Electorate = {
     ...{ epoch: 1, version: 1, partition: 0 },
-    replicas: [0, 1, 2].map((replica) => ({ name: `r${replica}`, peer: peerOf(replica) })),
+    replicas: [0, 1, 2].map((replica) => acceptorOf(`r${replica}`, peerOf(replica))),
     quorum: new ReplicaQuorum([{ replicas: 0b111, required: 2 }]),
   }
   let nowMs = 1_500
@@ -124,7 +119,7 @@ test('promised ballot: a full record, and one operation of another node: the out
     prepare: async () => ({ fenceMs: 0, ...(cells[replica] && { cell: cells[replica] }) }),
     accept: async ({ cell }) => {
       const own = cells[replica]?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
-      if (own !== undefined && stampText(own, 0) > stampText(cell, CELL_STAMP_AT)) {
+      if (own !== undefined && stampText(own, 0) > stampText(cell!, CELL_STAMP_AT)) {
         return { above: own }
       }
       cells[replica] = cell

@@ -9,7 +9,7 @@ import {
 import { advance, type Task, type TaskOutcome } from '../../../src/replication/paxos/advance'
 import { type KeyCommand, perform } from '../../../src/replication/paxos/commands'
 import { runRound } from '../../../src/replication/paxos/round'
-import type { SerialPeer } from '../../../src/replication/paxos/serial-peer'
+import { acceptorOf } from './steps'
 
 const KEY = Buffer.from('key')
 const set = (text: string, stamp?: string): KeyCommand => ({
@@ -87,7 +87,7 @@ test('a ballot above the stored one by its tag alone: is not used, as fences wou
   const peer = { prepare: async () => ({ cell, fenceMs: 0 }), accept: async () => ({}) }
   const electorate = {
     ...{ epoch: 1, version: 1, partition: 0 },
-    replicas: [{ name: 'r0', peer: peer as unknown as SerialPeer }],
+    replicas: [acceptorOf('r0', peer)],
     quorum: new ReplicaQuorum([{ replicas: 1, required: 1 }]),
   }
   const ports = {

@@ -12,11 +12,11 @@ import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
 import type { KeyState } from '../../../src/replication/paxos/advance'
 import { type KeyCommand, perform } from '../../../src/replication/paxos/commands'
-import { KnowingPeer, KnownCells } from '../../../src/replication/paxos/known-cells'
+import { KnownCells } from '../../../src/replication/paxos/known-cells'
 import { DEFAULT_TUNING } from '../../../src/replication/paxos/paxos-tuning'
 import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
-import type { SerialPeer } from '../../../src/replication/paxos/serial-peer'
 import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
+import type { Acceptor, Step, StepAnswer } from '../../../src/replication/paxos/step'
 import {
   type LocalRepairParts,
   LocalRepairPeer,
@@ -27,6 +27,7 @@ import { PromiseLog } from '../../../src/replication/replica/promise-log'
 import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { hashOf, MODEL_BITS, ModelStore } from '../repair/model-store'
 import { ChangingRow, type RowNode } from './changing-row'
+import { acceptorOf, askOwn } from './steps'
 
 const BITS = MODEL_BITS
 const EPOCH_MS = Date.UTC(2025, 0, 1)
@@ -82,7 +83,7 @@ class Replica implements RowNode {
       stamper: { isTooFarAhead: () => false, observe: () => {} } as unknown as Stamper,
       monotonicMs: () => ports.clock.monotonicMs(),
     }
-    this.peer = new SerialReplica({ ...parts, log })
+    this.peer = new SerialReplica({ ...parts, log, tuning: { largeCellBytes: 0 } })
     // The rest is not used where replicas change.
     const unused = { partitionBits: BITS, counters: new Counters() } as LocalRepairParts
     this.repairer = new LocalRepairPeer({ ...unused, ...parts })
@@ -242,12 +243,9 @@ export class SerialWorld {
         if (this.row !== undefined && random.chance(0.7)) this.known[index] = this.row.version
         const version = this.known[index]!
         const { seats, quorum } = this.row?.electorateAt(version) ?? UNCHANGED
-        const replicas = seats.map((seat) => ({
-          name: `r${seat}`,
-          peer: new KnowingPeer(this.over(seat, index), cells, true),
-          onMissed: (cell: Buffer) => void this.hint(seat, partition, cell),
-        }))
-        return { epoch: version, version, partition, replicas, quorum }
+        const replicas = seats.map((seat) => this.over(seat, index))
+        const onMissed = (at: number, cell: Buffer) => void this.hint(seats[at]!, partition, cell)
+        return { epoch: version, version, partition, replicas, quorum, known: cells, onMissed }
       },
       stamper: {
         refusal: () => undefined,
@@ -283,24 +281,20 @@ export class SerialWorld {
   }
 
   /** A replica over a network that takes its time, and loses calls and answers. */
-  private over(seat: number, coordinator: number): SerialPeer {
+  private over(seat: number, coordinator: number): Acceptor {
     const replica = this.replicas[seat]!
-    const call = async (name: keyof SerialPeer, params: never) => {
+    const call = async (step: Step) => {
       try {
         const loss = this.isCut(seat, coordinator) ? 1 : 0.02
-        return await this.ask(seat, params, () => replica.peer?.[name](params), loss)
+        const serve = () => replica.peer && askOwn(replica.peer, step)
+        return (await this.ask(seat, step, serve, loss)) as StepAnswer
       } catch (error) {
         const isStale = (error as CassioError).code === 'CASSIO_STALE_MAP'
         if (isStale) this.known[coordinator] = Math.max(this.known[coordinator]!, replica.version)
         throw error
       }
     }
-    return {
-      prepare: (params: never) => call('prepare', params),
-      accept: (params: never) => call('accept', params),
-      acceptChange: (params: never) => call('acceptChange', params),
-      look: (params: never) => call('look', params),
-    } as unknown as SerialPeer
+    return acceptorOf(`r${seat}`, { prepare: call, accept: call, change: call, look: call })
   }
 
   /** Where replicas change a coordinator and a replica do not reach each other now and then. */

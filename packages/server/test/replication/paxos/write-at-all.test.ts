@@ -1,9 +1,11 @@
 import { cellValue } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { SerialService } from '../../../src/replication/paxos/serial-service'
+import { Step, StepKind } from '../../../src/replication/paxos/step'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { partsOf } from '../transactions/internals'
+import { askOwn } from './steps'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -14,7 +16,8 @@ const KEY = Buffer.from('n')
 function numbersOf(cluster: SimulatedCluster): Promise<number[]> {
   const numberOn = async (node: number) => {
     const { serial } = partsOf(cluster, node)
-    const { cell } = await serial.own.own.look({ partition: serial.partitionOf(KEY), key: KEY })
+    const look = new Step(StepKind.look, 1, serial.partitionOf(KEY), KEY)
+    const { cell } = await askOwn(serial.steps.parts.replica, look)
     return cell === undefined ? 0 : Number(cellValue(cell, 0).toString())
   }
   return Promise.all([0, 1, 2].map(numberOn))

@@ -1,8 +1,10 @@
-import { cellKey } from '@cassiopeia/protocol'
 import { byTier } from '../../../../../test/tiers'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
+import { interceptSteps } from '../paxos/steps'
 import { type Internal, partsOf, writeAll } from './internals'
+
+afterEach(() => jest.restoreAllMocks())
 
 const isRecord = (key: Buffer) => key[0] === 0xff && key[1] === 0
 
@@ -22,38 +24,29 @@ test('a node restarts: its last transaction commits completely, or not at all', 
       ]),
     )
     // Two replicas never get the record, the third one does.
-    const original = partsOf(cluster, 1).serial.own.accept
-    for (const node of [0, 1]) {
-      const { own } = partsOf(cluster, node).serial
-      const accept = own.accept.bind(own)
-      own.accept = (call: Internal) =>
-        isRecord(cellKey(call.cell, 0)) ? new Promise(() => {}) : accept(call)
-    }
-    const third = partsOf(cluster, 2).serial.own
-    const accept = third.accept.bind(third)
+    const third = partsOf(cluster, 2).serial.steps.parts.replica
     let hasDied = false
-    third.accept = async (call: Internal) => {
-      const answer = await accept(call)
-      if (isRecord(cellKey(call.cell, 0)) && !hasDied) {
-        hasDied = true
-        cluster.kill(0)
-      }
+    const lost = interceptSteps(['accept'], async ({ key }, serve, replica) => {
+      if (!isRecord(key)) return serve()
+      if (replica !== third) return new Promise(() => {})
+      const answer = await serve()
+      if (!hasDied) cluster.kill(0)
+      hasDied = true
       return answer
-    }
+    })
     writeAll(partsOf(cluster, 0), ['x', 'y']).catch(() => {})
     await cluster.advance(200)
     expect(hasDied).toBe(true)
-    partsOf(cluster, 1).serial.own.accept = original
+    lost.mockRestore()
     await cluster.run(cluster.restart(0))
     await cluster.advance(500)
 
     const again = partsOf(cluster, 0)
     // Its answers about the record are not the quickest.
-    const prepare = again.serial.own.prepare.bind(again.serial.own)
-    again.serial.own.prepare = async (call: Internal) => {
-      if (isRecord(call.key)) await simulation.sleep(30)
-      return prepare(call)
-    }
+    interceptSteps(['prepare'], async ({ key }, serve, replica) => {
+      if (isRecord(key) && replica === again.serial.steps.parts.replica) await simulation.sleep(30)
+      return serve()
+    })
     const { locks } = again.transactions.commits
     const lock = locks.lock.bind(locks)
     locks.lock = async (...args: unknown[]) => {

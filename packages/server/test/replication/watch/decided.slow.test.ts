@@ -13,10 +13,11 @@ import {
 } from '@cassiopeia/protocol'
 import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
-import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
+import type { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import type { WatchCursor } from '../../../src/replication/watch/cursor'
 import { connectClient, withCluster } from '../../node/support'
 import { encodeRequest, RespClient } from '../../protocols/redis/resp-client'
+import { interceptSteps } from '../paxos/steps'
 import { partsOf } from '../transactions/internals'
 
 const NODES = [0, 1, 2]
@@ -63,15 +64,11 @@ function hideJournal(cluster: SimulatedCluster, node: number): void {
 
 /** The first replica that is asked takes a round's cell. The others refuse it after `delay`. */
 function loseNextAccepts(delay = new Promise<void>(() => {}), isMeant = (_: Buffer) => true): void {
-  const { accept } = SerialReplica.prototype
   let first: Buffer | undefined
-  jest.spyOn(SerialReplica.prototype, 'accept').mockImplementation(function (
-    this: SerialReplica,
-    call,
-  ) {
-    if (first?.equals(call.cell)) return delay.then(() => ({ above: Buffer.alloc(16) }))
-    if (isMeant(call.cell)) first ??= call.cell
-    return accept.call(this, call)
+  interceptSteps(['accept'], ({ cell }, serve) => {
+    if (first?.equals(cell!)) return delay.then(() => ({ above: Buffer.alloc(16) }))
+    if (isMeant(cell!)) first ??= cell
+    return serve()
   })
 }
 
@@ -172,14 +169,10 @@ test('scan: a replica has missed many atomic writes: each key is returned once',
   await withCluster({ seed: 'missed' }, async (cluster) => {
     const client = await connectClient(cluster)
     const keys = Array.from({ length: 400 }, (_, i) => `seat:${i}`)
-    const { accept } = SerialReplica.prototype
     let absent: SerialReplica | undefined
-    jest.spyOn(SerialReplica.prototype, 'accept').mockImplementation(async function (
-      this: SerialReplica,
-      call,
-    ) {
-      absent ??= this
-      return absent === this ? { above: Buffer.alloc(16) } : accept.call(this, call)
+    interceptSteps(['accept'], async (_, serve, replica) => {
+      absent ??= replica
+      return absent === replica ? { above: Buffer.alloc(16) } : serve()
     })
     await cluster.run(Promise.all(keys.map((key) => client.set(key, 1, { ifAbsent: true }))))
     jest.restoreAllMocks()
@@ -240,19 +233,9 @@ test.each([
       // The write reaches its replica while the others decide without it.
       const { local, serial } = partsOf(cluster, 2)
       const refuse = () => Promise.resolve({ above: Buffer.alloc(16), fenceMs: 0 })
-      const { prepare, accept } = SerialReplica.prototype
-      for (const [name, original] of [
-        ['prepare', prepare],
-        ['accept', accept],
-      ] as const) {
-        jest.spyOn(SerialReplica.prototype, name).mockImplementation(function (
-          this: SerialReplica,
-          call,
-        ) {
-          const isThird = (this as unknown as { parts: { local: unknown } }).parts.local === local
-          return isThird ? refuse() : original.call(this, call as never)
-        })
-      }
+      interceptSteps(['prepare', 'accept'], (_, serve, replica) =>
+        Reflect.get(replica, 'parts').local === local ? refuse() : serve(),
+      )
       if (isUndone) {
         const deadlineMs = Number.MAX_SAFE_INTEGER
         await cluster.run(partsOf(cluster, 0).serial.run(key, () => ({ result: null }), deadlineMs))

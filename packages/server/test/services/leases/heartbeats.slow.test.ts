@@ -1,8 +1,8 @@
 import { CassioError } from '@cassiopeia/protocol'
-import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import { SerialService } from '../../../src/replication/paxos/serial-service'
 import { decodeRecord, recordKeyOf } from '../../../src/services/leases/lease-record'
 import { withCluster } from '../../node/support'
+import { interceptSteps } from '../../replication/paxos/steps'
 import { connect } from './support'
 
 const NAME = 'a'
@@ -46,14 +46,10 @@ test.each([
       await keep('over')
       await cluster.advance(100)
 
-      const { look } = SerialReplica.prototype
       const left = [...versions]
-      jest.spyOn(SerialReplica.prototype, 'look').mockImplementation(async function (
-        this: SerialReplica,
-        call,
-      ) {
+      interceptSteps(['look'], async (call, serve) => {
         const version = call.key.equals(KEY) ? left.shift() : undefined
-        if (version === undefined) return look.call(this, call)
+        if (version === undefined) return serve()
         if (version === 'down') throw new CassioError('CASSIO_OVERLOADED', 'the replica is busy')
         return version === 'purged' ? {} : { cell: cells.get(version)! }
       })

@@ -164,7 +164,7 @@ describe('traces: the tree of spans', () => {
       const many = await traced(() =>
         Promise.all([...'abcdefgh'].map((key) => client.increment(key))),
       )
-      expect(many.flatMap((call) => namesIn(call, collector))).toContain('serial-many')
+      for (const call of many) expect(namesIn(call, collector)).toContain('serial-accept')
     }))
 
   test('one node: its shortcuts have their spans', () =>

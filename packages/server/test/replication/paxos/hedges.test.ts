@@ -1,21 +1,21 @@
 import { keyHash } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { DEFAULT_TUNING } from '../../../src/replication/paxos/paxos-tuning'
-import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { partsOf } from '../transactions/internals'
+import { interceptSteps, recordSteps } from './steps'
 
 afterEach(() => jest.restoreAllMocks())
 
 const HOLD_MS = DEFAULT_TUNING.holdMs
 const THREE = { nodes: 3, seed: 1, node: { sync: 'periodic' } } as const
 
-/** Counts the calls of a method, for each node. */
-function counted(cluster: SimulatedCluster, method: keyof SerialReplica): () => number[] {
-  const spy = jest.spyOn(SerialReplica.prototype, method)
-  const replicas = [0, 1, 2].map((node) => partsOf(cluster, node).serial.own.own)
-  return () => replicas.map((replica) => spy.mock.contexts.filter((it) => it === replica).length)
+/** Counts the steps of a kind from now on, for each node. */
+function counted(cluster: SimulatedCluster, kind: 'prepare' | 'accept' | 'change'): () => number[] {
+  const steps = recordSteps()
+  const replicas = [0, 1, 2].map((node) => partsOf(cluster, node).serial.steps.parts.replica)
+  return () => replicas.map((replica) => steps(kind, replica).length)
 }
 
 /** What a node's own replica has. */
@@ -39,15 +39,14 @@ async function warm(cluster: SimulatedCluster, client: RespClient): Promise<[num
   return prepares()[1]! > prepares()[2]! ? [1, 2] : [2, 1]
 }
 
-test('spare replicas: a busy key: one replica stores few versions, and the last one soon', async () => {
+test('spare replicas: a busy key: all replicas store each version', async () => {
   await withCluster(THREE, async (cluster) => {
     const client = await RespClient.dial(cluster)
     const [partner, spare] = await warm(cluster, client)
     const accepts = counted(cluster, 'accept')
     await repeat(cluster, 60, () => client.ask('INCR', 'n'))
-    await cluster.advance(2 * HOLD_MS)
-    expect(accepts()[partner]).toBe(60)
-    expect(accepts()[spare]).toBeLessThan(30)
+    await cluster.advance(20 * HOLD_MS)
+    expect([accepts()[partner], accepts()[spare]]).toEqual([60, 60])
     expect(storedOn(cluster, 0, 'n')).toBeDefined()
     expect(storedOn(cluster, spare, 'n')).toEqual(storedOn(cluster, 0, 'n'))
   })
@@ -68,7 +67,7 @@ test('spare replicas: keys that change once: all replicas get them, and only a m
 })
 
 test('spare replicas: a replica has an earlier version: all replicas get every call', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster({ ...THREE, node: { ...THREE.node, featureLevelMax: 5 } }, async (cluster) => {
     const client = await RespClient.dial(cluster)
     await cluster.run(client.ask('INCR', 'first'))
     await cluster.advance(2 * HOLD_MS)
@@ -117,13 +116,17 @@ test.each<[string, (i: number) => (string | number)[]]>([
     await cluster.run(client.ask('RPUSH', 'list', ...texts))
     await cluster.run(client.ask('XADD', 'stream', '*', 'all', texts.join('')))
     await cluster.advance(2 * HOLD_MS)
-    const changes = jest.spyOn(SerialReplica.prototype, 'acceptChange')
+    const answers: { isBaseMissing: boolean }[] = []
+    interceptSteps(['change'], async (_, serve) => {
+      const answer = await serve()
+      answers.push(answer)
+      return answer
+    })
     const accepts = counted(cluster, 'accept')
     await repeat(cluster, 40, (i) => client.ask(...words(i)))
     await cluster.advance(2 * HOLD_MS)
     const [, first, second] = accepts()
-    expect(changes.mock.calls).toHaveLength(first! + second!)
-    const answers = await Promise.all(changes.mock.results.map(({ value }) => value))
+    expect(answers).toHaveLength(first! + second!)
     expect(answers.filter(({ isBaseMissing }) => isBaseMissing)).toEqual([])
     const key = String(words(0)[1])
     expect(storedOn(cluster, 1, key)).toEqual(storedOn(cluster, 0, key))

@@ -1,0 +1,109 @@
+import type { Timer, Timers } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
+
+/** Work that must be ended or hurried at some time, unless it is done before. */
+export interface Due {
+  /** By the monotonic clock. It must not change while the work is in `Deadlines`. */
+  readonly dueMs: number
+  /** Belongs to `Deadlines`: the index in its heap, or -1. */
+  dueIndex: number
+  /** Called after the work was removed. */
+  onDue(): void
+}
+
+/**
+ * Many deadlines on one timer, in a binary heap. Most work ends long before its deadline, so the
+ * timer is not set again when work is removed. It then fires in vain, and is set for the earliest
+ * deadline that is left.
+ */
+export class Deadlines {
+  private readonly heap: Due[] = []
+  private timer: Timer | undefined
+  private timerMs = Number.POSITIVE_INFINITY
+  private closed = false
+
+  constructor(
+    private readonly timers: Pick<Timers, 'after'>,
+    private readonly time: { readonly nowMs: number; refresh(): number },
+  ) {}
+
+  get size(): number {
+    return this.heap.length
+  }
+
+  add(work: Due): void {
+    invariant(work.dueIndex < 0, 'work has one deadline')
+    this.siftUp(work, this.heap.push(work) - 1)
+    if (work.dueMs < this.timerMs) this.arm(work.dueMs)
+  }
+
+  /** Does nothing if the work was removed before. */
+  remove(work: Due): void {
+    const index = work.dueIndex
+    if (index < 0) return
+    work.dueIndex = -1
+    const last = this.heap.pop()!
+    if (last !== work) this.siftUp(last, this.siftDown(last, index))
+    if (this.closed && this.heap.length === 0) this.disarm()
+  }
+
+  /** The work that is left keeps its deadlines. No timer remains after it. */
+  close(): void {
+    this.closed = true
+    if (this.heap.length === 0) this.disarm()
+  }
+
+  private arm(dueMs: number): void {
+    this.timer?.cancel()
+    this.timerMs = dueMs
+    this.timer = this.timers.after(Math.max(0, dueMs - this.time.nowMs), this.fire)
+  }
+
+  private disarm(): void {
+    this.timer?.cancel()
+    this.timer = undefined
+    this.timerMs = Number.POSITIVE_INFINITY
+  }
+
+  private readonly fire = (): void => {
+    const { heap } = this
+    // Rounding may leave the clock a little behind the timer.
+    const nowMs = Math.max(this.timerMs, this.time.refresh())
+    this.disarm()
+    while (heap.length > 0 && heap[0]!.dueMs <= nowMs) {
+      const work = heap[0]!
+      this.remove(work)
+      work.onDue()
+    }
+    if (heap.length > 0 && heap[0]!.dueMs < this.timerMs) this.arm(heap[0]!.dueMs)
+  }
+
+  /** Moves the gap at `from` up until the work fits, and puts the work there. */
+  private siftUp(work: Due, from: number): void {
+    let index = from
+    while (index > 0) {
+      const parent = (index - 1) >> 1
+      if (this.heap[parent]!.dueMs <= work.dueMs) break
+      this.put(this.heap[parent]!, index)
+      index = parent
+    }
+    this.put(work, index)
+  }
+
+  /** Moves the gap at `from` down until the work fits. @returns the gap's index. */
+  private siftDown(work: Due, from: number): number {
+    const { heap } = this
+    for (let index = from; ; ) {
+      let child = 2 * index + 1
+      if (child + 1 < heap.length && heap[child + 1]!.dueMs < heap[child]!.dueMs) child += 1
+      if (child >= heap.length || heap[child]!.dueMs >= work.dueMs) return index
+      this.put(heap[child]!, index)
+      index = child
+    }
+  }
+
+  private put(work: Due, index: number): void {
+    this.heap[index] = work
+    work.dueIndex = index
+  }
+}
