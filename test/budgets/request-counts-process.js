@@ -1,0 +1,113 @@
+/**
+ * Prints what a request costs three simulated nodes, as JSON. It runs in a process of its own, and
+ * without V8's optimising compilers, so that allocations do not depend on what was compiled.
+ *
+ *   node --no-opt test/budgets/request-counts-process.js [REPOSITORY]
+ */
+const { resolve } = require('node:path')
+const v8 = require('node:v8')
+
+const repository = resolve(process.argv[2] ?? resolve(__dirname, '../..'))
+const load = (path) => require(resolve(repository, 'packages', path))
+const { CassioClient } = load('client')
+const { startCluster } = load('server')
+const { Link } = load('server/dist/base/transport/link')
+const { SimConnection } = load('env/dist/sim/sim-connection')
+
+const IN_FLIGHT = 64
+const REQUESTS = 3 * IN_FLIGHT
+const VALUE = 'v'.repeat(100)
+
+const WORKS = {
+  set: (client, n) => client.set(`plain ${n}`, VALUE),
+  get: (client, n) => client.get(`plain ${n}`),
+  increment: (client, n) => client.increment(`counter ${n}`),
+  transaction: (client, n) =>
+    client.transaction(async (keys) => {
+      const names = [`from ${n}`, `to ${n}`]
+      const [from = 0, to = 0] = await Promise.all(names.map((name) => keys.get(name)))
+      keys.set(names[0], from - 1)
+      keys.set(names[1], to + 1)
+    }),
+}
+
+// The maker of a promise is among the first frames.
+Error.stackTraceLimit = 5
+
+const counts = { messages: 0, socketWrites: 0, syncs: 0, timers: 0, promises: 0 }
+
+function countCalls(target, method, name, isCounted = () => true) {
+  const original = target[method]
+  target[method] = function (...given) {
+    if (isCounted(this, ...given)) counts[name] += 1
+    return original.apply(this, given)
+  }
+}
+
+/** Whether a promise that is being made belongs to a node, and not to the client or the simulator. */
+function isOfNode() {
+  const { prepareStackTrace } = Error
+  Error.prepareStackTrace = (_, frames) => frames.map((frame) => frame.getFileName() ?? '')
+  const files = new Error().stack
+  Error.prepareStackTrace = prepareStackTrace
+  const maker = files.find((file) => file.includes('/packages/'))
+  return /\/packages\/(server|storage)\//.test(maker ?? '')
+}
+
+async function main() {
+  const cluster = await startCluster({ simulated: true, nodes: 3, seed: 1 })
+  const client = new CassioClient({
+    ports: cluster.clientPorts(),
+    contactPoints: cluster.contactPoints,
+  })
+  await cluster.run(client.connect())
+  const machines = [0, 1, 2].map((node) => cluster.machine(node).ports)
+  const owners = machines.map(({ timers }) => timers.incarnation)
+  const file = await cluster.run(machines[0].disk.open('/counted', 'create'))
+  countCalls(Object.getPrototypeOf(file), 'sync', 'syncs')
+  for (const { timers } of machines) countCalls(timers, 'after', 'timers')
+  for (const method of ['begin', 'send']) countCalls(Link.prototype, method, 'messages')
+  const isNodes = ({ owner }, parts) => parts.length > 0 && owners.includes(owner)
+  countCalls(SimConnection.prototype, 'writeAll', 'socketWrites', isNodes)
+
+  const run = async (work, from) => {
+    let next = from
+    const caller = async () => {
+      while (next < from + REQUESTS) await work(client, next++)
+    }
+    await cluster.run(Promise.all(Array.from({ length: IN_FLIGHT }, caller)))
+    // The replicas beyond the quorum finish their part.
+    await cluster.advance(20)
+  }
+  const costs = {}
+  for (const [name, work] of Object.entries(WORKS)) {
+    await run(work, 0)
+    for (const each of Object.keys(counts)) counts[each] = 0
+    const stop = v8.promiseHooks.onInit(() => {
+      if (isOfNode()) counts.promises += 1
+    })
+    await run(work, REQUESTS)
+    stop()
+    const counted = { ...counts }
+    counted.heapKib = (await allocatedBy(() => run(work, 2 * REQUESTS))) / 1024
+    const each = Object.entries(counted).map(([what, count]) => [what, count / REQUESTS])
+    costs[name] = Object.fromEntries(each)
+  }
+  console.log(JSON.stringify(costs))
+  await cluster.run(client.disconnect())
+  await cluster.close()
+}
+
+/** Includes what the client and the simulator allocate. */
+async function allocatedBy(work) {
+  const profiler = new v8.GCProfiler()
+  profiler.start()
+  const before = v8.getHeapStatistics().used_heap_size
+  await work()
+  const grown = v8.getHeapStatistics().used_heap_size - before
+  const usedOf = ({ heapStatistics }) => heapStatistics.usedHeapSize
+  const freed = profiler.stop().statistics.map((gc) => usedOf(gc.beforeGC) - usedOf(gc.afterGC))
+  return freed.reduce((sum, bytes) => sum + bytes, grown)
+}
+
+void main()
