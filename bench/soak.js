@@ -3,10 +3,11 @@
  * of each period one node restarts: by turns after SIGTERM and after SIGKILL. Memory, open files,
  * disk space and latency of the last period should be those of the second.
  *
- *   npm run bench -- soak [--small] [--minutes 60] [--periods 6]
+ *   npm run bench -- soak [--small] [--minutes 60] [--periods 6] [--only bullmq,sql]
  *     [--repository DIRECTORY] [--out bench/results/soak] [--json]
  *
- * Latency counts from when a call was due. Wrong data at the end fails the run.
+ * Latency counts from when a call was due. The slowest hundredth of a period's calls lasts about as
+ * long as its restart, so the calls before the restart have figures of their own. Wrong data at the end fails the run.
  */
 const { setTimeout: sleep } = require('node:timers/promises')
 const { CassioClient } = require('../packages/client')
@@ -24,6 +25,7 @@ const values = readFlags({
   small: { type: 'boolean', default: false },
   minutes: { type: 'string' },
   periods: { type: 'string' },
+  only: { type: 'string' },
 })
 const periodCount = Number(values.periods ?? (values.small ? 1 : 6))
 const periodMs = (Number(values.minutes ?? (values.small ? 0.03 : 60)) * 60_000) / periodCount
@@ -73,7 +75,9 @@ async function soak(nodes, directory) {
   await Promise.all(nodes.map((node) => node.start()))
   const client = new CassioClient({ contactPoints: nodes.map(({ address }) => address) })
   await client.connect()
-  const names = Object.keys(PROGRAMS)
+  const names = values.only?.split(',') ?? Object.keys(PROGRAMS)
+  const unknown = names.find((name) => !Object.hasOwn(PROGRAMS, name))
+  if (unknown !== undefined) throw new Error(`--only knows ${Object.keys(PROGRAMS).join(', ')}`)
   const programs = await Promise.all(
     names.map((name) => PROGRAMS[name]({ client, nodes, directory })),
   )
@@ -87,6 +91,7 @@ async function soak(nodes, directory) {
   for (const [i, period] of periods.entries()) {
     current = period
     await sampleUsage(nodes, period.samples)
+    for (const each of Object.values(period.calls)) each.calmMs = [...each.latenciesMs]
     await nodes[i % nodes.length].stop(i % 2 === 0 ? 'SIGTERM' : 'SIGKILL')
     await nodes[i % nodes.length].start()
     await sampleUsage(nodes, period.samples)
@@ -111,6 +116,10 @@ function figuresOf({ samples, calls }) {
       errors[`${name}: ${text}`] = (errors[`${name}: ${text}`] ?? 0) + 1
   }
   const p99 = ([name, { latenciesMs }]) => [`p99 of ${name}, ms`, quantile(latenciesMs, 0.99)]
+  const calm = ([name, { calmMs }]) => [
+    [`before the restart: p50 of ${name}, ms`, quantile(calmMs, 0.5)],
+    [`before the restart: p99 of ${name}, ms`, quantile(calmMs, 0.99)],
+  ]
   const rows = {
     'memory of the largest node, MiB': medianOf('nodeMiB'),
     'open files of a node, at most': medianOf('openFiles'),
@@ -118,6 +127,7 @@ function figuresOf({ samples, calls }) {
     'memory of the programs, MiB': medianOf('clientMiB'),
     'processor time of all nodes, % of a core': medianOf('cpuPercent'),
     ...Object.fromEntries(Object.entries(calls).map(p99)),
+    ...Object.fromEntries(Object.entries(calls).flatMap(calm)),
     'failed calls': sum(Object.values(errors)),
   }
   return { rows, errors }
