@@ -54,7 +54,7 @@ const SERVER_LAYERS = {
   base: ['common', 'telemetry', 'transport', 'clock'],
   cluster: ['topology', 'gossip', 'access/needs', 'access', 'members', 'health'],
   replication: [
-    ...['replica', 'hints', 'repair', 'headers', 'paxos', 'transactions'],
+    ...['replica', 'hints', 'repair', 'headers', 'paxos', 'paxos/compat', 'transactions'],
     ...['coordinator', 'streaming', 'watch'],
   ],
   services: [

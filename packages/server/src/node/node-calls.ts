@@ -42,6 +42,7 @@ import type { RespGateway } from '../protocols/redis/resp-gateway'
 import { Explainer, parseKey } from '../replication/coordinator/explainer'
 import { epochIn, type KeyspaceRules } from '../replication/coordinator/keyspace-rules'
 import { Scanner } from '../replication/coordinator/scanner'
+import { serveCall } from '../replication/paxos/compat/serial-calls'
 import { serveTogether } from '../replication/paxos/compat/served-batches'
 import { readDecided } from '../replication/paxos/read-decided'
 import type { SerialService } from '../replication/paxos/serial-service'
@@ -367,9 +368,7 @@ export class NodeCalls {
     const answer =
       answerPage(store, method, params, this.parts.pageBytes) ??
       repair.serve(view, method, params, from) ??
-      (method.startsWith('serial-')
-        ? loadSerialCalls().serveCall(serial.steps, method, params)
-        : undefined)
+      (method.startsWith('serial-') ? serveCall(serial.steps, method, params) : undefined)
     if (answer !== undefined) return answer
     if (method === 'move-fences') return answerCutoffs(repair.state.cutoffs, view, params)
     return method === 'vote' ? this.explainer.vote(view, parseKey(params)) : unknownMethod(method)
@@ -445,10 +444,6 @@ function describeChange(method: string, params: unknown): string | undefined {
 
 function loadDiagnostics(): typeof import('../services/diagnostics/diagnostics') {
   return require('../services/diagnostics/diagnostics')
-}
-
-function loadSerialCalls(): typeof import('../replication/paxos/compat/serial-calls') {
-  return require('../replication/paxos/compat/serial-calls')
 }
 
 function loadStageCall(): typeof import('../services/collections/stage-call') {

@@ -49,6 +49,7 @@ import {
 import { openHints } from '../replication/hints/hint-service'
 import { HintTransport } from '../replication/hints/hint-transport'
 import type { Hints } from '../replication/hints/hints'
+import { callFor } from '../replication/paxos/compat/serial-calls'
 import { SerialService } from '../replication/paxos/serial-service'
 import { RepairState } from '../replication/repair/repair-state'
 import { AtomicShare } from '../replication/replica/atomic-share'
@@ -288,6 +289,7 @@ async function openParts(
       log,
       stamper,
       calls,
+      sendAsCall: (peer, step) => callFor(calls, peer, step),
       hints,
       counters,
       time,

@@ -5,13 +5,6 @@ import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
 import type { Command } from './command'
-import {
-  isScan,
-  type ScanCall,
-  ScanNeeded,
-  supplyScan,
-  TransactionScans,
-} from './commands/transaction-scans'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, type MultiKeyOperation, operationOf } from './multi-key-command'
@@ -19,6 +12,13 @@ import { ownRefusal, refusal } from './protocol/refusals'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
+import {
+  isScan,
+  type ScanCall,
+  ScanNeeded,
+  supplyScan,
+  TransactionScans,
+} from './transaction-scans'
 import { TurnLimit } from './turn-limit'
 
 interface Queued {

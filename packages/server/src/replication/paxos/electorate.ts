@@ -9,7 +9,6 @@ import {
 import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cluster-view'
 import type { Hints } from '../hints/hints'
 import type { Hedges, Spares } from './hedges'
-import type { Home } from './home'
 import type { KnownCells } from './known-cells'
 import type { PaxosTuning } from './paxos-tuning'
 import type { Acceptor } from './step'
@@ -44,6 +43,23 @@ export interface Electorate {
   readonly onDecided?: ((cell: Buffer, parent: StampText) => void) | undefined
 }
 
+/** The replicas that a round calls in a cluster with datacenters. */
+export interface HomeElectors {
+  readonly seats: readonly number[]
+  /** Its bits are indexes into `seats`. */
+  readonly quorum: ReplicaQuorum
+  /** Set if some are in another datacenter. */
+  readonly far?: {
+    readonly tripMs: number
+    readonly tripMsOf: (seat: number) => number
+  }
+  readonly onDecided: (cell: Buffer, parent: StampText) => void
+}
+
+interface Home {
+  electorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeElectors
+}
+
 export interface ElectorateParts {
   readonly sender: Pick<StepSender, 'acceptorAt'>
   readonly hints: Pick<Hints, 'keep'>
@@ -62,7 +78,7 @@ export function electorateOf(
   view: ClusterView,
   partition: number,
   { sender, hints, known, hedges, tuning }: ElectorateParts,
-  home: Pick<Home, 'electorsOf'> | undefined,
+  home: Home | undefined,
   level: ConsistencyCode = ConsistencyLevel.QUORUM,
 ): Electorate {
   const row = view.rowOf(partition)

@@ -11,7 +11,6 @@ import {
   KeySet,
   keyspaceNumber,
   precedenceOf,
-  type ReplicaQuorum,
   type Scheme,
   type StampText,
   stampText,
@@ -25,6 +24,7 @@ import type { Hints } from '../hints/hints'
 import type { Task } from './advance'
 import { CellSpreader } from './cell-spreader'
 import { DecidedCells } from './decided-cells'
+import type { HomeElectors } from './electorate'
 import {
   changedIn,
   type ForwardedMethod,
@@ -97,19 +97,6 @@ export interface HomeParts {
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
   readonly tuning: PaxosTuning
-}
-
-/** The replicas that a round calls. */
-export interface HomeElectors {
-  readonly seats: readonly number[]
-  /** Its bits are indexes into `seats`. */
-  readonly quorum: ReplicaQuorum
-  /** Set if some are in another datacenter. */
-  readonly far?: {
-    readonly tripMs: number
-    readonly tripMsOf: (seat: number) => number
-  }
-  readonly onDecided: (cell: Buffer, parent: StampText) => void
 }
 
 /** An atomic operation, as far as the rules concern it. */

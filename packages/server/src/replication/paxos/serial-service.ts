@@ -44,7 +44,7 @@ import { type PaxosTuning, paxosTuning } from './paxos-tuning'
 import { SerialCoordinator, tracedRounds } from './serial-coordinator'
 import { SerialReplica } from './serial-replica'
 import { SoleReplica } from './sole-replica'
-import { StepSender } from './step-sender'
+import { StepSender, type StepSenderParts } from './step-sender'
 import { StepService } from './step-service'
 
 export interface SerialServiceParts {
@@ -53,6 +53,7 @@ export interface SerialServiceParts {
   readonly log: PromiseLog
   readonly stamper: Stamper
   readonly calls: PeerCalls
+  readonly sendAsCall: StepSenderParts['sendAsCall']
   readonly hints: Pick<Hints, 'keep'>
   readonly counters: { forwardedHome: number }
   readonly time: LoopTime
@@ -141,7 +142,7 @@ export class SerialService {
   private closing: Promise<void> | undefined
 
   constructor(private readonly parts: SerialServiceParts) {
-    const { store, local, log, stamper, calls, hints, time, ports } = parts
+    const { store, local, log, stamper, calls, sendAsCall, hints, time, ports } = parts
     this.contended = new ContendedKeys(tuningOf(ports))
     const tuning = paxosTuning(ports, parts.totalMemoryBytes)
     this.tuning = tuning
@@ -150,7 +151,7 @@ export class SerialService {
     this.sole = new SoleReplica({ store, local, tuning })
     const spreader = () => this.home?.spreader
     this.steps = new StepService({ replica, view: () => this.view, spreader, time })
-    this.sender = new StepSender({ own: this.steps, calls, timers: ports.timers, time })
+    this.sender = new StepSender({ own: this.steps, calls, sendAsCall, timers: ports.timers, time })
     const [known, hedges] = [new KnownCells(tuning), new Hedges(ports.timers, time)]
     this.electorateParts = { sender: this.sender, hints, known, hedges, tuning }
     this.headers = new Headers({

@@ -34,7 +34,9 @@ const SPARED_BYTES_MAX = 1.25 * 1024 * 1024
 export interface StepSenderParts {
   /** This node's own replica. */
   readonly own: Pick<Acceptor, 'send'>
-  readonly calls: Pick<PeerCalls, 'call' | 'newId'>
+  readonly calls: Pick<PeerCalls, 'newId'>
+  /** The way below `FeatureLevel.paxosSteps`. It settles within `ANSWER_MS`. */
+  readonly sendAsCall: (peer: PeerLink, step: Step) => Promise<StepAnswer>
   readonly timers: Timers
   readonly time: LoopTime
 }
@@ -148,8 +150,7 @@ export class StepSender {
     sent.trips = this.trips?.estimateOf(peer!)
     sent.trips?.onAsked(sent.id, time.nowMs)
     if (featureLevelOf(view.map) < FeatureLevel.paxosSteps) {
-      const { callFor } = require('./compat/serial-calls') as typeof import('./compat/serial-calls')
-      callFor(calls, peer!, step).then(
+      this.parts.sendAsCall(peer!, step).then(
         (answer) => this.answer(sent, answer),
         (error) => this.fail(sent, error),
       )

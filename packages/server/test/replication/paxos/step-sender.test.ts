@@ -18,8 +18,9 @@ function senderWith(spaceBytes: number) {
   const simulation = new Simulation({ seed: 1, epochMs: 0 })
   const { timers, clock } = simulation.process('node').ports
   let id = 0
-  const calls = { call: jest.fn(), newId: () => (id += 1) }
-  const sender = new StepSender({ own: { send() {} }, calls, timers, time: new LoopTime(clock) })
+  const calls = { newId: () => (id += 1) }
+  const unused = { own: { send() {} }, sendAsCall: jest.fn() }
+  const sender = new StepSender({ ...unused, calls, timers, time: new LoopTime(clock) })
   const link = { begin: jest.fn(() => 0), writer: { buffer: Buffer.alloc(2 * spaceBytes) } }
   const peer = {
     ...{ name: 'peer', open: true, isUsable: true, link, use() {}, deadlineFor: Number },

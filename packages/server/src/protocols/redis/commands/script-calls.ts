@@ -12,9 +12,9 @@ import { NodeRefusal, OK, type Reply, type ReplyError, Status } from '../protoco
 import { isCommandError, replyErrorOf } from '../protocol/reply-errors'
 import { unpacked } from '../protocol/strings-reply'
 import { checkChannelSize } from '../pubsub/channels'
+import { isScan, ScanNeeded, type TransactionScans } from '../transaction-scans'
 import { withWholeKeys } from '../whole-keys'
 import { findKeyspace } from './select'
-import { isScan, ScanNeeded, type TransactionScans } from './transaction-scans'
 
 /** The limit for the arguments of a scan, which are kept with its reply. */
 const SCAN_BYTES_MAX = 4 * 1024

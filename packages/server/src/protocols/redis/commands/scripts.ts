@@ -8,9 +8,9 @@ import type { MultiKeyOperation } from '../multi-key-command'
 import { readOnlyNode, refusal } from '../protocol/refusals'
 import { OK, ReplyError } from '../protocol/reply'
 import { runSubcommand, type Subcommands } from '../subcommands'
+import { checkAnswered, supplyScan, TransactionScans } from '../transaction-scans'
 import { prefixOf } from '../whole-keys'
 import { callsOn, type ScriptOptions } from './script-calls'
-import { checkAnswered, supplyScan, TransactionScans } from './transaction-scans'
 
 type Find = (name: string) => CommandSpec | undefined
 

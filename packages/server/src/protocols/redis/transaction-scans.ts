@@ -7,29 +7,31 @@
  */
 import { partitionOfKey } from '@cassiopeia/placement'
 import { invariant, KeySet, withoutKeyspace } from '@cassiopeia/protocol'
-import { NotForwarded } from '../../../replication/transactions/forwarding'
-import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
-import type { AtomicKeys } from '../../../services/keys/transaction-keys'
-import { Glob } from '../arguments/glob'
-import type { Caller, CommandSpec } from '../command'
-import { typeOf } from '../key-command'
-import { ownRefusal } from '../protocol/refusals'
-import { NodeRefusal, type Reply, ReplyError } from '../protocol/reply'
-import { isCommandError } from '../protocol/reply-errors'
-import type { RespSession } from '../resp-session'
-import { prefixOf } from '../whole-keys'
-import { KEYS_COMMAND, parseScanOptions, SCAN_COMMANDS } from './scan'
+import { NotForwarded } from '../../replication/transactions/forwarding'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
+import type { AtomicKeys } from '../../services/keys/transaction-keys'
+import { Glob } from './arguments/glob'
+import { parseScanOptions } from './arguments/scan-options'
+import type { Caller, CommandSpec } from './command'
+import { typeOf } from './key-command'
+import { listKeys } from './key-scan'
+import { ownRefusal } from './protocol/refusals'
+import { NodeRefusal, type Reply, ReplyError } from './protocol/reply'
+import { isCommandError } from './protocol/reply-errors'
+import type { RespSession } from './resp-session'
+import { prefixOf } from './whole-keys'
 
 /** The limit for the scans of one program, because a script starts again for each of them. */
 const ANSWERS_MAX = 1_000
 /** If RANDOMKEY has found a deleted key this many times, few keys are left, and all are listed. */
 const RANDOM_TRIES_MAX = 4
+const SCANS: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey'])
 const ALL = Buffer.from('*')
 /** Nodes of earlier releases send and look for this text too. */
 const WITHIN = 'cannot be called from a script within a transaction'
 
 export interface ScanCall {
-  readonly spec: CommandSpec
+  readonly spec: Pick<CommandSpec, 'name' | 'run'>
   readonly args: readonly Buffer[]
   readonly keyspace: ClientKeyspace
   /** Calls of RANDOMKEY with different numbers get replies of their own. */
@@ -37,7 +39,7 @@ export interface ScanCall {
 }
 
 export function isScan(spec: CommandSpec): boolean {
-  return SCAN_COMMANDS.includes(spec)
+  return SCANS.has(spec.name)
 }
 
 /** Stops a program, because it needs a reply that is not there yet. */
@@ -120,7 +122,7 @@ export class TransactionScans {
       if (name === undefined) return changes.list([], ALL)[0]
       if (!changes.hasDeleted(name)) return name
     }
-    const all = this.before({ ...call, spec: KEYS_COMMAND, args: [ALL] })
+    const all = this.before({ ...call, spec: { name: 'keys', run: listKeys }, args: [ALL] })
     return changes.list(all as Buffer[], ALL)[0]
   }
 }

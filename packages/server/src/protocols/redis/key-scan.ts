@@ -1,5 +1,6 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
+  CassioError,
   cellKey,
   cellSize,
   consistencyName,
@@ -8,10 +9,12 @@ import {
   type ScanCursor,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
-import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
-import { ReplySizeLimit } from '../key-batch'
-import type { RespSession } from '../resp-session'
+import { PAGE_CELLS_MAX } from '../../replication/replica/page-reader'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
+import { Glob } from './arguments/glob'
+import { COUNT_MAX } from './arguments/scan-options'
+import { ReplySizeLimit } from './key-batch'
+import type { RespSession } from './resp-session'
 
 /**
  * If a partition has more keys than were asked for, each further page of it is this many times
@@ -85,4 +88,37 @@ export async function scanKeys(
     cursor = page.next
     limit *= PARTIAL_GROWTH
   }
+}
+
+/** Visits all keys of the cluster, while the client is connected. */
+export async function forAllKeys(
+  session: RespSession,
+  keyspace: ClientKeyspace,
+  prefix: Buffer | undefined,
+  visit: (key: Buffer) => void,
+): Promise<void> {
+  let from = 0
+  do {
+    const { keys, next } = await scanKeys(session, keyspace, from, COUNT_MAX, prefix)
+    keys.forEach(visit)
+    from = next
+    if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
+  } while (from !== 0)
+}
+
+/** Runs KEYS. */
+export async function listKeys(
+  session: RespSession,
+  [pattern]: Buffer[],
+  keyspace: ClientKeyspace = session.keyspace,
+): Promise<Buffer[]> {
+  const glob = new Glob(pattern!)
+  const budget = new ReplySizeLimit(session)
+  const found: Buffer[] = []
+  await forAllKeys(session, keyspace, glob.prefix, (key) => {
+    if (!glob.matches(key)) return
+    budget.take(key.length)
+    found.push(key)
+  })
+  return found
 }
