@@ -90,8 +90,8 @@ export interface CommandSpec {
    * client's. Undefined if it cannot be forwarded.
    */
   readonly forwardedAs?: (caller: Caller, args: readonly Buffer[]) => readonly Buffer[] | undefined
-  /** Called between MULTI and EXEC. Returns the command that EXEC runs in place of this one. */
-  readonly whenQueued?: (session: RespSession, args: readonly Buffer[]) => Command
+  /** Called between MULTI and EXEC. May return a command that EXEC runs in place of this one. */
+  readonly whenQueued?: (session: RespSession, args: readonly Buffer[]) => Command | undefined
   /**
    * Called before an error is answered, also if `run` was not reached. For commands on whose effect
    * the client's next requests rely.

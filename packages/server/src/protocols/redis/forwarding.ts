@@ -1,4 +1,9 @@
-import { CassioError, type ErrorCode, isErrorCode } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ConsistencyCode,
+  type ErrorCode,
+  isErrorCode,
+} from '@cassiopeia/protocol'
 import type { ForwardedLogin } from '../../cluster/access/login'
 import { NotForwarded } from '../../replication/transactions/forwarding'
 import type { Elsewhere } from '../../replication/transactions/transaction-job'
@@ -70,6 +75,8 @@ const ERROR_MARK = 45
 interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
   /** Undefined for a command that cannot be passed on. */
   readonly commands: readonly (Words | undefined)[]
+  /** By default the caller's. */
+  readonly level?: ConsistencyCode | undefined
 }
 
 /**
@@ -79,11 +86,11 @@ interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 
  */
 export function forward(
   caller: Caller,
-  { commands, watched = [], isTransaction = false }: CommandsToForward,
+  { commands, watched = [], isTransaction = false, level = caller.level }: CommandsToForward,
   deadlineMs: number,
   keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
-  const { gateway, version, login, level, keyspace } = caller
+  const { gateway, version, login, keyspace } = caller
   if (!commands.every((words) => words !== undefined)) return undefined
   const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
   const named = [...watched, ...(channels ?? [])].map(([name]) => name)

@@ -1,4 +1,9 @@
-import { CassioError, invariant, type Permissions } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ConsistencyCode,
+  invariant,
+  type Permissions,
+} from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
@@ -27,6 +32,8 @@ interface Queued {
   /** The permissions with which the command was checked when it was queued. */
   readonly permissions: Permissions
   readonly keyspace: ClientKeyspace
+  /** See `Transaction.level`. */
+  readonly level: ConsistencyCode | undefined
 }
 
 /** The version that each watched key had at WATCH, by the key's bytes as a latin1 string. */
@@ -67,6 +74,8 @@ const DROPPED = new ReplyError(
 export class Transaction {
   /** Whether a command was refused when it was queued. Then none of them is run. */
   isAborted = false
+  /** The level of the next command, if a queued CASSIO.CONSISTENCY has chosen one. */
+  level: ConsistencyCode | undefined
   private readonly queue: Queued[] = []
   /** The size of all arguments. */
   private bytes = 0
@@ -94,7 +103,13 @@ export class Transaction {
     this.account.take(taken, 'split the transaction')
     this.takenBytes += taken
     const kept = this.queue.length < UNCOPIED_MAX ? args : args.map((arg) => this.copyOf(arg))
-    this.queue.push({ command, args: kept, permissions, keyspace: this.keyspace })
+    this.queue.push({
+      command,
+      args: kept,
+      permissions,
+      keyspace: this.keyspace,
+      level: this.level,
+    })
   }
 
   /** Call it when a command was refused. The others are dropped, because they will never run. */
@@ -187,8 +202,10 @@ export class Transaction {
     const names = [...watched.keys()].map((name) => Buffer.from(name, 'latin1'))
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
+    // A transaction has one level. The first that it has chosen for a command on keys counts.
+    const level = parsed.find((each) => each.level !== undefined)?.level ?? session.level
     const forwarder = (deadlineMs: number, keys: readonly Buffer[]) =>
-      forwardAll(session, parsed, watched, deadlineMs, keys)?.then((replies) => {
+      forwardAll(session, parsed, watched, level, deadlineMs, keys)?.then((replies) => {
         const left = replies?.map((each) => (each instanceof ReplyError ? partError(each) : each))
         return (
           left &&
@@ -222,7 +239,7 @@ export class Transaction {
         const supply = supplyScan(session, error)
         return supply && (() => supply().catch(abort))
       },
-      level: session.level,
+      level,
       keyspaceId: session.keyspace.id,
     })
     if (replies === undefined) return NO_ARRAY
@@ -270,6 +287,7 @@ function forwardAll(
   session: RespSession,
   queued: readonly Queued[],
   watched: Watched,
+  level: ConsistencyCode,
   deadlineMs: number,
   keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
@@ -277,7 +295,8 @@ function forwardAll(
   const versions = [...watched].map(
     ([name, before]) => [Buffer.from(name, 'latin1'), before] as const,
   )
-  return forward(session, { commands, watched: versions, isTransaction: true }, deadlineMs, keys)
+  const passed = { commands, watched: versions, isTransaction: true, level }
+  return forward(session, passed, deadlineMs, keys)
 }
 
 function isAboutKeys({ spec }: Command): boolean {

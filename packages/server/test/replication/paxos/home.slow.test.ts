@@ -95,6 +95,25 @@ test('home: rule 2: a client reads its atomic changes, also once the link is cut
   })
 })
 
+test('home: rule 2: a MULTI chooses a local level: its changes can be read in a cut', async () => {
+  await withScene(async (scene, cluster) => {
+    const [west, other] = [await scene.redis('west'), await scene.redis('west', 1)]
+    loseDecided(cluster)
+    const [local, usual] = ['CASSIO.CONSISTENCY LOCAL_QUORUM', 'CASSIO.CONSISTENCY QUORUM']
+    const exec = async (...lines: string[]) => {
+      for (const line of [usual, 'MULTI', ...lines]) await west(...line.split(' '))
+      return west('EXEC')
+    }
+    expect(await exec(local, 'SET a 1', usual)).toEqual(['OK', 'OK', 'OK'])
+    // With a scan, the transaction is not passed on to the home.
+    expect(await exec('KEYS x', local, 'SET b 2', usual)).toEqual([[], 'OK', 'OK', 'OK'])
+    const wrong = await exec('CASSIO.CONSISTENCY SOME', 'SET c 3')
+    expect(wrong).toEqual([expect.any(Error), 'OK'])
+    cluster.cutDatacenter('west')
+    expect(await other('MGET', 'a', 'b')).toEqual(['1', '2'])
+  })
+})
+
 test('home: rule 3: a refused condition in the home does not undo a local write', async () => {
   await withScene(async (scene, cluster) => {
     const [east, west] = [await scene.redis('east'), await scene.redis('west')]

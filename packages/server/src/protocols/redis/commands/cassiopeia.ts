@@ -1,5 +1,10 @@
 import { partitionOfKey } from '@cassiopeia/placement'
-import { ConsistencyLevel, consistencyName, parseConsistencyLevel } from '@cassiopeia/protocol'
+import {
+  type ConsistencyCode,
+  ConsistencyLevel,
+  consistencyName,
+  parseConsistencyLevel,
+} from '@cassiopeia/protocol'
 import { argument, KEY, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
 import { ownRefusal, wrongCount } from '../protocol/refusals'
@@ -23,13 +28,20 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
       if (more.length > 0) throw wrongCount('cassio.consistency')
       if (level === undefined) return consistencyName(session.level)
       try {
-        session.chooseLevel(
-          ConsistencyLevel[parseConsistencyLevel(level.toString('latin1', 0, 32))],
-        )
+        session.chooseLevel(parseLevel(level))
       } catch (error) {
         throw ownRefusal((error as Error).message)
       }
       return OK
+    },
+    // The command runs after the commit, but the transaction needs the level before it.
+    whenQueued: ({ transaction }, args) => {
+      try {
+        if (args.length === 1) transaction!.level = parseLevel(args[0]!)
+      } catch {
+        // EXEC has the error among its replies.
+      }
+      return undefined
     },
   },
   {
@@ -67,6 +79,11 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
     },
   },
 ]
+
+/** @throws CassioError if there is no such level. */
+function parseLevel(word: Buffer): ConsistencyCode {
+  return ConsistencyLevel[parseConsistencyLevel(word.toString('latin1', 0, 32))]
+}
 
 /** Converts plain data to a reply. Objects become maps. */
 function replyOf(data: unknown): Reply {
