@@ -156,8 +156,7 @@ export class PromiseLog {
       const before = this.file
       Object.assign(this, await begin(this.disk, this.path, this.promises, this.isUpgraded))
       await before?.close()
-      // A sync is cheaper if it does not change the file's size. Zeros end the records.
-      if (this.isSynced) await this.file!.preallocate(this.bytesMax).catch(() => {})
+      if (this.isSynced) await this.preallocate(this.file!)
     }
     const { file } = this
     invariant(file !== undefined, 'a log without a file begins a new one')
@@ -173,6 +172,12 @@ export class PromiseLog {
     }
     this.bytes += bytes
     if (this.isSynced) await syncFile(file)
+  }
+
+  /** A sync is cheaper if it does not change the file's size. Zeros end the records. */
+  private async preallocate(file: DiskFile): Promise<void> {
+    // On a nearly full disk, other files need the space more.
+    await file.preallocate(this.bytesMax).catch(() => file.truncate(this.bytes))
   }
 }
 
