@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { testSeeds } from '../../../../../test/seed'
 import { SeededRandom } from '../../../../protocol/test/support'
 import { withCluster } from '../../node/support'
@@ -81,6 +82,15 @@ test('SCAN in a script: returns each key that the script has created on one page
     const found = (await ask('EVAL', script, 0)) as string[]
     expect(found.sort()).toEqual(((await ask('KEYS', '*')) as string[]).sort())
     expect(found).toHaveLength(60)
+  }))
+
+test('SCRIPT LOAD in MULTI: a later EVALSHA finds the script', () =>
+  withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
+    const ask = await askerOf(cluster)
+    const sha1 = createHash('sha1').update('return(7)').digest('hex')
+    const lines = ['MULTI', 'SCRIPT LOAD return(7)', `EVALSHA ${sha1} 0`, 'DBSIZE']
+    for (const line of lines) await ask(...line.split(' '))
+    expect(await ask('EXEC')).toEqual([sha1, 7, 0])
   }))
 
 test('SCAN in MULTI with a wrong cursor: is its own error, and the other commands take effect', () =>

@@ -75,6 +75,12 @@ export function scriptCommands(find: Find): readonly CommandSpec[] {
       subcommands: SUBCOMMANDS,
       summary: 'Manages the scripts that EVALSHA runs.',
       run: runSubcommand('script', SUBCOMMANDS),
+      // The command runs after the commit, but an EVALSHA of the same MULTI needs the script before.
+      whenQueued: ({ gateway }, [name, source, ...more]) => {
+        const isLoad = nameOf(name!) === 'load' && source !== undefined && more.length === 0
+        if (isLoad && gateway.scriptRunner.check(source) === undefined) gateway.scripts.add(source)
+        return undefined
+      },
     },
   ]
 }
