@@ -5,6 +5,7 @@ import { Files } from '@cassiopeia/files'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { ClientFileStore } from '../../../packages/client/src/files/client-file-store'
 import { ReplicaFileStore } from '../../../packages/server/src/services/files/node-file-store'
+import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
 import { replace } from '../planted/planted-bug'
 import { rot } from '../rot'
 import { BUCKET_TUNING, BucketRun } from './bucket-run'
@@ -16,6 +17,8 @@ const CHAOS_MS = 10_000
 /** Bits flip on this node alone: what two of three have is not lost. */
 const ROTTEN = 2
 const SIZES = [0, 900, 4_096, 5_000, 40_000, 90_001]
+/** Each replica waits 10 s longer than the one before until it ends an abandoned lock. */
+const ABANDONED_MS_MAX = 40_000
 const DAY_MS = 86_400_000
 /** Keys of which none may be left without a file. */
 const PARTS = { c: 'a chunk', l: 'a list of chunks', t: 'a tail' }
@@ -137,8 +140,8 @@ class Run {
 
   private async faults(): Promise<void> {
     const { cluster, random } = this
-    const endMs = this.nowMs() + (this.bucket === undefined ? CHAOS_MS : CHAOS_MS / 2)
-    while (this.nowMs() < endMs) {
+    const endMs = cluster.simulation.nowMs + (this.bucket === undefined ? CHAOS_MS : CHAOS_MS / 2)
+    while (cluster.simulation.nowMs < endMs) {
       await cluster.advance(200 + random.below(800))
       this.bucket?.drawFaults()
       const victim = random.below(NODES)
@@ -157,10 +160,6 @@ class Run {
     }
     this.bucket?.heal()
     await cluster.advance(this.bucket === undefined ? 5_000 : 2_000)
-  }
-
-  private nowMs(): number {
-    return this.cluster.machine(0).ports.clock.monotonicMs()
   }
 
   private async worker(index: number): Promise<void> {
@@ -332,6 +331,10 @@ class Run {
   /** A day later nothing may be left but what belongs to a file. */
   private async checkLeftovers(client: CassioClient, ports: Ports): Promise<void> {
     const { cluster } = this
+    // A scan does not wait for the transaction of a node that was killed. Replicas end it later.
+    const isUnlocked = (node: number) =>
+      [...partsOf(cluster, node).local.promises.all()].every(({ isLocked }) => isLocked !== true)
+    await cluster.simulation.runUntil(() => [0, 1, 2].every(isUnlocked), ABANDONED_MS_MAX)
     // The compiler takes the package's sources for another one.
     const store = new ClientFileStore(client as never, { ports, valueBytesMax: 4_096 })
     store.wallMs = () => ports.clock.wallMs() + 2 * DAY_MS
