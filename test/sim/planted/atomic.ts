@@ -12,6 +12,7 @@ import {
   WriteStep,
 } from '../../../packages/server/src/replication/coordinator/write-core'
 import type { Task } from '../../../packages/server/src/replication/paxos/advance'
+import { Hedges } from '../../../packages/server/src/replication/paxos/hedges'
 import { type LastCell, LastCells } from '../../../packages/server/src/replication/paxos/last-cells'
 import { Tally } from '../../../packages/server/src/replication/paxos/phase'
 import { SerialCoordinator } from '../../../packages/server/src/replication/paxos/serial-coordinator'
@@ -47,6 +48,25 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     name: 'a promise is not kept over a restart',
     suites: ['packages/server/test/replication/replica/promise-log'],
     plant: () => replace(PromiseLog, 'keep', () => async () => {}),
+  },
+  {
+    // Seeds show it too seldom: the power must fail within one sync.
+    rig: 'tests',
+    name: 'a step is answered before its promise is durable',
+    suites: ['packages/server/test/replication/paxos/serial-replica'],
+    plant: () =>
+      replace(SerialReplica, 'afterKept', () => (kept: Promise<void>, step: { onKept(): void }) => {
+        kept.catch(() => {})
+        step.onKept()
+      }),
+  },
+  {
+    // It only costs time.
+    rig: 'tests',
+    name: 'a silent replica keeps its place, and a spare one answers each step late',
+    suites: ['packages/server/test/replication/paxos/hedges'],
+    tests: 'falls silent',
+    plant: () => replace(Hedges, 'onLate', () => () => {}),
   },
   {
     name: 'a promise is lifted by time',

@@ -84,9 +84,11 @@ test('spare replicas: the other replica falls silent: only the first rounds wait
     const client = await RespClient.dial(cluster)
     const [partner] = await warm(cluster, client)
     cluster.pause(partner)
-    await repeat(cluster, 5, () => client.ask('INCR', 'n'))
+    // A busy key has no prepares, so each turn also changes a new one.
+    const change = (name: string) => Promise.all(['n', name].map((key) => client.ask('INCR', key)))
+    await repeat(cluster, 5, (i) => change(`first ${i}`))
     const fromMs = cluster.simulation.nowMs
-    await repeat(cluster, 15, () => client.ask('INCR', 'n'))
+    await repeat(cluster, 15, (i) => change(`later ${i}`))
     const tookMs = cluster.simulation.nowMs - fromMs
     cluster.resume(partner)
     expect(tookMs / 15).toBeLessThan(0.7 * HOLD_MS)
