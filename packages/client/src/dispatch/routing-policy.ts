@@ -77,11 +77,15 @@ function rank<T extends Routable>(node: T, request: RoutableRequest<T>, nowMs: n
   return reluctance + (node.isResponsive(nowMs) ? 0 : 2)
 }
 
+/** A node takes 256 calls on a connection. Half of them are left to requests that have no choice. */
+const PREFERRED_IN_FLIGHT_MAX = 128
+
 /** Whether nothing speaks against asking this node. */
 export function isFirstRate<T extends Routable>(
   node: T,
   request: RoutableRequest<T>,
   nowMs: number,
 ): boolean {
-  return node.isReady && node.canBuffer(request.bytes) && rank(node, request, nowMs) === 0
+  if (!node.isReady || node.inFlight >= PREFERRED_IN_FLIGHT_MAX) return false
+  return node.canBuffer(request.bytes) && rank(node, request, nowMs) === 0
 }
