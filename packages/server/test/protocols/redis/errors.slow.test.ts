@@ -111,7 +111,9 @@ describe('resp: errors', () => {
         { nodes: 3, seed: 2, node: { partitionBits: byTier(10, 12) } },
         async (cluster) => {
           const answers = new Set<string>()
-          for (let afterMs = stepMs; afterMs <= 6 * stepMs; afterMs += stepMs) {
+          // The nodes are lost later and later, until the request has ended before.
+          const stepsMax = () => (answers.has('done') ? 6 : 20)
+          for (let afterMs = stepMs; afterMs <= stepsMax() * stepMs; afterMs += stepMs) {
             const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
             await cluster.run(client.ask('DEL', 'n', 'm'))
             for (const request of requests.slice(0, -1)) await cluster.run(client.ask(...request))
