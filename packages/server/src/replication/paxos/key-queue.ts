@@ -121,6 +121,17 @@ export class KeyQueue {
     return taken
   }
 
+  /**
+   * Ends the operations that try to lock the key without waiting, unless they may have done so.
+   * Their result is undefined. @returns whether there were any.
+   */
+  declineLocks(): boolean {
+    const isTry = ({ task }: Job) => task.seesLocks === true && task.comesBack === true
+    const declined = this.jobs.filter((job) => isTry(job) && !job.isOver && !mayBeDone(job))
+    for (const job of declined) job.resolve(undefined)
+    return declined.length > 0
+  }
+
   /** Puts operations back at the front of the queue. */
   putBack(jobs: readonly Job[]): void {
     this.jobs.unshift(...jobs)

@@ -211,6 +211,7 @@ export class SerialCoordinator {
         const backlog = queue.isUrgent ? undefined : this.parts.headers?.whenShort(name)
         if (backlog !== undefined) await backlog
         const isHeld = typeof end === 'object' && (await this.isStillLocked(queue, partition, end))
+        if (!isHeld && this.needsTurn(queue) && queue.declineLocks()) continue
         const turn = isHeld ? undefined : this.askForTurn(queue)
         if (turn !== undefined && !(await this.awaitTurn(queue, turn))) continue
         const beganMs = this.parts.time.refresh()

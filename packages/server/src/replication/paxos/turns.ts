@@ -17,9 +17,10 @@ import { type TurnAnswer, type TurnPeer, TurnQueue } from './turn-queue'
  *    turn, because the node that has the turn may be waiting for them.
  * 4. An attempt that finds further contended keys begins again, with one turn for all its keys.
  *
- * An attempt that began before the first conflict has no turn. It may hold one lock while it waits
- * for a turn on the next key, behind a node that waits for that lock. That node's turn then runs
- * out. To let such attempts lock without turns made first collisions take about twice as long.
+ * An attempt that began before the first conflict has no turn. Its locks fail instead of waiting
+ * for one, and it begins again as in 4. Otherwise it would hold one lock while it waits behind a
+ * node that needs that lock. To let such attempts lock without turns made first collisions take
+ * about twice as long.
  *
  * This cannot affect safety: a turn only delays rounds, and no replica knows of it. If two nodes
  * give turns, or none can be reached, rounds collide and back off as they do without turns.

@@ -101,7 +101,7 @@ export class KeyLocks {
       const isSame = keyState.changed === changed && exists(keyState) === exists({ value })
       return isSame ? { lock, result: true } : { result: false }
     }
-    return (await this.parts.serial.run(key, operation, deadlineMs, LOCK_OPTIONS)) as boolean
+    return (await this.parts.serial.run(key, operation, deadlineMs, LOCK_OPTIONS)) === true
   }
 
   /**
