@@ -35,6 +35,9 @@ export interface KeyLocksParts {
   readonly isOwn: (transaction: StampText) => boolean
 }
 
+/** 'overwritten': the key has the lock, but a plain write has changed it. 'refused': it has none. */
+export type LockOutcome = 'locked' | 'overwritten' | 'refused'
+
 interface Noticed {
   readonly transaction: StampText
   sinceMs: number
@@ -83,25 +86,28 @@ export class KeyLocks {
   }
 
   /**
-   * @returns whether the key was still as it had been read, and is locked now.
+   * Locks the key if it is still as it was read.
    * @throws CassioError. The key may be locked then.
    */
   async lock(
     { key, value, changed }: SeenKey,
     lock: KeyLock,
     deadlineMs: number,
-  ): Promise<boolean> {
+  ): Promise<LockOutcome> {
     const operation = (keyState: KeyState): Effect => {
       const { lock: held } = keyState
       if (held !== undefined) {
-        const isOurs = held.transaction === lock.transaction
-        if (!isOurs) this.onLocked(key, held)
-        return { result: isOurs && !held.isOverwritten }
+        if (held.transaction === lock.transaction) {
+          return { result: held.isOverwritten ? 'overwritten' : 'locked' }
+        }
+        this.onLocked(key, held)
+        return { result: 'refused' }
       }
       const isSame = keyState.changed === changed && exists(keyState) === exists({ value })
-      return isSame ? { lock, result: true } : { result: false }
+      return isSame ? { lock, result: 'locked' } : { result: 'refused' }
     }
-    return (await this.parts.serial.run(key, operation, deadlineMs, LOCK_OPTIONS)) === true
+    const outcome = await this.parts.serial.run(key, operation, deadlineMs, LOCK_OPTIONS)
+    return (outcome as LockOutcome | undefined) ?? 'refused'
   }
 
   /**

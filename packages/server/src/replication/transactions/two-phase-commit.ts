@@ -236,7 +236,7 @@ export class TwoPhaseCommit {
       // A failure counts once all locks have been answered.
       hasMajority.catch(() => {})
       const isWhole =
-        (await this.lockAll(toLock, lock, deadlineMs, renewal)) &&
+        (await this.lockAll(toLock, lock, deadlineMs, held)) &&
         (await hasMajority) &&
         (await this.areSame(toCheck, deadlineMs, renewal))
       if (isWhole && writes.length === 0) {
@@ -324,12 +324,17 @@ export class TwoPhaseCommit {
     written: readonly SeenKey[],
     lock: KeyLock,
     deadlineMs: number,
-    { onStep }: LockRenewal,
+    { keys, renewal }: HeldKeys,
   ): Promise<boolean> {
     const step = this.step('transaction lock', written)
     try {
-      const locking = (key: SeenKey) => this.locks.lock(key, lock, deadlineMs).then(onStep)
-      return (await all(written, locking)).every((isLocked) => isLocked)
+      const locking = (key: SeenKey) => this.locks.lock(key, lock, deadlineMs).then(renewal.onStep)
+      const outcomes = await all(written, locking)
+      // A round that unlocks such a key would only disturb the transaction that has won it.
+      for (const [i, { key }] of written.entries()) {
+        if (outcomes[i] === 'refused') keys.delete(nameOf(key))
+      }
+      return outcomes.every((outcome) => outcome === 'locked')
     } finally {
       step?.end()
     }
