@@ -224,7 +224,10 @@ describe('render', () => {
   test('a new instance with a bad tag: the verdict stops each instance with that tag', async () => {
     const world = await World.start('tags')
     const hosts: Host[] = []
-    for (let i = 0; i < 3; i += 1) hosts.push(await world.host({ ...PROBE, spread: '8s' }, TAGS))
+    // Hosts that draw nearly the same time both load the tag, before the first has a verdict.
+    for (const chance of [0.1, 0.6, 0.9]) {
+      hosts.push(await world.host({ ...PROBE, spread: '8s' }, TAGS, chance))
+    }
     await world.advance(4_000)
     await world.server('s5', { tags: ['poison'] })
     await world.advance(12_000)

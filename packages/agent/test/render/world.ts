@@ -57,9 +57,9 @@ export class World {
     return this.cluster.advance(ms)
   }
 
-  async host(fields: object = {}, template = TEMPLATE): Promise<Host> {
+  async host(fields: object = {}, template = TEMPLATE, chance?: number): Promise<Host> {
     const machine = this.cluster.simulation.process(`h${this.hosts.length + 1}`)
-    const host = new Host(this.cluster, machine, fields, template)
+    const host = new Host(this.cluster, machine, fields, template, chance)
     this.hosts.push(host)
     await host.start()
     return host
@@ -91,6 +91,8 @@ export class Host {
     readonly machine: SimProcess,
     private readonly fields: object,
     public template: string,
+    /** The share of the spread that this host waits. Default: a random one. */
+    private readonly chance?: number,
   ) {}
 
   get obstacle(): string | undefined {
@@ -134,6 +136,9 @@ export class Host {
       },
       ports: {
         ...ports,
+        random: Object.assign(Object.create(ports.random), {
+          unit: () => this.chance ?? ports.random.unit(),
+        }),
         probes: this.probes(ports),
         files: this.files(ports),
       },
