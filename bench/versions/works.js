@@ -8,6 +8,7 @@ const { promisify } = require('node:util')
 const { connectionTo } = require('../queues/bullmq')
 
 const VALUE = Buffer.alloc(100, 'v')
+const IMPORT_ROWS = 1_000
 
 /** @param before A command that each turn begins with. */
 function pipelines(command, share, before) {
@@ -87,6 +88,21 @@ async function bullmq([{ address }], _, { turnMs }) {
   }
 }
 
+/** Inserts rows as `cassio sql --import` does: a thousand in each write, four writes in flight. */
+async function sqlImport([{ address }], repository, { turnMs }) {
+  const { CassioClient } = require(resolve(repository, 'packages/client'))
+  const client = new CassioClient({ contactPoints: [address], timeoutMs: 60_000 })
+  await client.connect()
+  await client.sql.applySchema('CREATE TABLE items (id INTEGER PRIMARY KEY, name TEXT, price REAL)')
+  let next = 0
+  const insert = () => ['INSERT INTO items VALUES (?, ?, ?)', [++next, `item ${next}`, next / 4]]
+  const write = () => client.sql.write(...Array.from({ length: IMPORT_ROWS }, insert))
+  return {
+    turn: async () => IMPORT_ROWS * (await callFor(turnMs, 4, write)),
+    close: () => client.disconnect(),
+  }
+}
+
 const WORKS = [
   pipelines('set', 2),
   pipelines('get', 2),
@@ -99,6 +115,7 @@ const WORKS = [
   sdk('transaction', 64),
   sdk('transaction', 1),
   { name: 'bullmq: job', nodes: 3, open: bullmq },
+  { name: 'sql: row of an import', nodes: 3, open: sqlImport },
 ]
 
 module.exports = { WORKS }
