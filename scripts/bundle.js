@@ -52,6 +52,8 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
     },
     external: [...external, SQLITE_BINARY, AWS_CHAIN],
     sourcemap,
+    // The global `Buffer` is a getter, which would be called at each use.
+    banner: { js: '"use strict";const{Buffer}=require("node:buffer");' },
     // V8 keeps the text in memory. Names stay, and lines short enough to tell where an error was
     // thrown.
     minifyWhitespace: true,

@@ -420,6 +420,7 @@ export {
 } from './cluster/replica-quorum'
 export type { ReplicaRow, RowMove } from './cluster/replica-rows'
 export * from './cluster/scheme'
+export { writeHex, writeLatin1 } from './common/byte-text'
 export {
   copyBytes,
   readUint16,

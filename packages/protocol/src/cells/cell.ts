@@ -122,7 +122,7 @@ export function writeCell(
   writeUint16(target, at + KEY_LENGTH_AT, key.length)
   target[at + FLAGS_AT] = flags
   target[at + KIND_AT] = kind
-  target.fill(0, at + CELL_STAMP_AT, at + CELL_HEADER_BYTES)
+  for (let i = CELL_STAMP_AT; i < CELL_HEADER_BYTES; i += 4) writeUint32(target, at + i, 0)
   target.set(key, at + CELL_HEADER_BYTES)
   target.set(value, at + CELL_HEADER_BYTES + key.length)
   return size

@@ -1,4 +1,5 @@
-import { copyBytes } from '../common/bytes'
+import { hexOf16, writeHex } from '../common/byte-text'
+import { copyBytes, readUint32, writeUint32 } from '../common/bytes'
 import { invariant } from '../common/invariant'
 import { spaceAround } from '../values/value-memory'
 import {
@@ -101,21 +102,45 @@ export function momentOf(stamp: StampText): Moment {
 }
 
 export function stampText(stamps: Buffer, at: number): StampText {
-  return stamps.toString('hex', at, at + STAMP_BYTES)
+  const end = at + STAMP_BYTES
+  return end <= stamps.length ? hexOf16(stamps, at) : stamps.toString('hex', at, end)
+}
+
+function momentAt(bytes: Buffer, at: number): Moment {
+  const isNever = readUint32(bytes, at) === 0 && readUint32(bytes, at + 4) === 0
+  return isNever ? NEVER : bytes.toString('hex', at, at + MOMENT_BYTES)
+}
+
+export function encodeSerialRecord(record: SerialRecord): Buffer {
+  const rest = restText(record)
+  const bytes = Buffer.allocUnsafe(LOCK_BYTES_AT + rest.length / 2)
+  writeRecord(bytes, 0, record, rest)
+  return bytes
+}
+
+function writeRecord(target: Buffer, at: number, record: SerialRecord, rest: string): void {
+  const isWritten =
+    record.changed.length === 2 * STAMP_BYTES &&
+    writeHex(target, at, record.changed) &&
+    writeMoment(target, at + SINCE_AT, record.since) &&
+    writeMoment(target, at + FENCE_AT, record.fence) &&
+    writeHex(target, at + LOCK_BYTES_AT, rest)
+  invariant(isWritten, 'the fields of a record are hexadecimal')
+}
+
+function writeMoment(target: Buffer, at: number, moment: Moment): boolean {
+  if (moment !== NEVER) return moment.length === NEVER.length && writeHex(target, at, moment)
+  writeUint32(target, at, 0)
+  writeUint32(target, at + 4, 0)
+  return true
 }
 
 /**
- * A busy key's record lists dozens of operations, and each round reads and writes all of them. So
- * they are converted from and to hexadecimal in one call, not field by field.
+ * Returns what follows the fence. A busy key's record lists dozens of operations, and each round
+ * reads and writes all of them. So they are converted from and to hexadecimal in one call.
  */
-export function encodeSerialRecord(record: SerialRecord): Buffer {
-  return Buffer.from(recordText(record), 'hex')
-}
-
-function recordText(record: SerialRecord): string {
-  const { changed, since, fence, owner, precedence, lock, done } = record
-  const held = lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex')
-  let text = changed + since + fence + withSize(held)
+function restText({ owner, precedence, lock, done }: SerialRecord): string {
+  let text = withSize(lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex'))
   if (owner !== undefined) text += MARKS[owner]
   if (precedence !== undefined) text += MARKS.precedence + precedence
   for (const { token, at, result } of done) {
@@ -129,13 +154,17 @@ function withSize(field: string): string {
   return field === '' ? '00' : (field.length / 2).toString(16).padStart(2, '0') + field
 }
 
-/** @throws RangeError when the bytes are not a record. */
-export function decodeSerialRecord(bytes: Buffer): SerialRecord {
-  const { changed, since, fence, owner, precedence, lock } = decodeState(bytes)
-  let doneAt = LOCK_AT + bytes[LOCK_BYTES_AT]!
+/** @throws RangeError when `bytes[from..to)` is not a record. */
+export function decodeSerialRecord(
+  bytes: Buffer,
+  from = 0,
+  to: number = bytes.length,
+): SerialRecord {
+  const { changed, since, fence, owner, precedence, lock } = decodeState(bytes, from, to)
+  let doneAt = from + LOCK_AT + bytes[from + LOCK_BYTES_AT]!
   if (owner !== undefined) doneAt += DONE_HEADER_BYTES
   if (precedence !== undefined) doneAt += DONE_HEADER_BYTES + STAMP_BYTES
-  const done = doneAt === bytes.length ? [] : decodeDone(bytes.subarray(doneAt))
+  const done = doneAt === to ? [] : decodeDone(bytes.subarray(doneAt, to))
   if (owner !== undefined || precedence !== undefined) {
     return { changed, since, fence, owner, precedence, lock, done }
   }
@@ -144,33 +173,38 @@ export function decodeSerialRecord(bytes: Buffer): SerialRecord {
     : { changed, since, fence, lock, done }
 }
 
-function decodeState(bytes: Buffer): SerialState {
-  const marksAt = LOCK_AT + (bytes[LOCK_BYTES_AT] ?? 0)
-  if (bytes.length < marksAt) throw new RangeError('a SERIAL record is cut off')
-  const text = bytes.toString('hex', 0, LOCK_BYTES_AT)
-  const fence = text.slice(FENCE_AT * 2)
-  const owner = fence === NEVER ? undefined : ownerAt(bytes, marksAt)
+function decodeState(bytes: Buffer, from: number, to: number): SerialState {
+  const lockAt = from + LOCK_AT
+  const marksAt = lockAt + (bytes[from + LOCK_BYTES_AT] ?? 0)
+  if (Math.min(to, bytes.length) < marksAt) throw new RangeError('a SERIAL record is cut off')
+  const fence = momentAt(bytes, from + FENCE_AT)
+  const owner = fence === NEVER ? undefined : ownerAt(bytes, marksAt, to)
+  const precedenceFrom = owner === undefined ? marksAt : marksAt + DONE_HEADER_BYTES
   return {
-    changed: text.slice(0, SINCE_AT * 2),
-    since: text.slice(SINCE_AT * 2, FENCE_AT * 2),
+    changed: hexOf16(bytes, from),
+    since: momentAt(bytes, from + SINCE_AT),
     fence,
     owner,
-    precedence: precedenceAt(bytes, owner === undefined ? marksAt : marksAt + DONE_HEADER_BYTES),
-    lock: marksAt === LOCK_AT ? undefined : lockIn(bytes.subarray(LOCK_AT, marksAt)),
+    precedence: precedenceAt(bytes, precedenceFrom, to),
+    lock: marksAt === lockAt ? undefined : lockIn(bytes.subarray(lockAt, marksAt)),
   }
 }
 
-function ownerAt(bytes: Buffer, at: number): KeyOwner | undefined {
-  const mark = bytes.toString('hex', at, at + DONE_HEADER_BYTES)
+function markAt(bytes: Buffer, at: number, to: number): string | undefined {
+  const end = at + DONE_HEADER_BYTES
+  return end > to ? undefined : bytes.toString('hex', at, end)
+}
+
+function ownerAt(bytes: Buffer, at: number, to: number): KeyOwner | undefined {
+  const mark = markAt(bytes, at, to)
   if (mark === MARKS.lease) return 'lease'
   return mark === MARKS.none ? 'none' : undefined
 }
 
-function precedenceAt(bytes: Buffer, at: number): StampText | undefined {
+function precedenceAt(bytes: Buffer, at: number, to: number): StampText | undefined {
+  if (at >= to || bytes[at] !== 0xff || markAt(bytes, at, to) !== MARKS.precedence) return undefined
   const stampAt = at + DONE_HEADER_BYTES
-  if (bytes[at] !== 0xff || bytes.toString('hex', at, stampAt) !== MARKS.precedence)
-    return undefined
-  if (bytes.length < stampAt + STAMP_BYTES) throw new RangeError('a SERIAL record is cut off')
+  if (to < stampAt + STAMP_BYTES) throw new RangeError('a SERIAL record is cut off')
   return stampText(bytes, stampAt)
 }
 
@@ -181,10 +215,10 @@ function decodeDone(bytes: Buffer): DoneOperation[] {
     const resultAt = at + DONE_HEADER_BYTES
     const end = resultAt + (bytes[resultAt - 1] ?? 0)
     if (end > bytes.length) throw new RangeError('an operation of a SERIAL record is cut off')
-    const momentAt = at + STAMP_BYTES
+    const tokenEnd = at + STAMP_BYTES
     done.push({
-      token: text.slice(at * 2, momentAt * 2),
-      at: text.slice(momentAt * 2, (momentAt + MOMENT_BYTES) * 2),
+      token: text.slice(at * 2, tokenEnd * 2),
+      at: text.slice(tokenEnd * 2, (tokenEnd + MOMENT_BYTES) * 2),
       result: end === resultAt ? NOTHING : Buffer.from(bytes.subarray(resultAt, end)),
     })
     at = end
@@ -211,8 +245,8 @@ export interface SerialCellParts {
 
 export function makeSerialCell(parts: SerialCellParts): Buffer {
   const { key, value, kind, expiryMs, stamp, record } = parts
-  const text = recordText(record)
-  const recordBytes = text.length / 2
+  const rest = restText(record)
+  const recordBytes = LOCK_BYTES_AT + rest.length / 2
   const isDead = value === undefined
   const expires = !isDead && expiryMs > 0
   const flags =
@@ -225,8 +259,7 @@ export function makeSerialCell(parts: SerialCellParts): Buffer {
   const cell = around ?? Buffer.allocUnsafe(recordAt + recordBytes)
   writeCell(cell, 0, key, around === undefined && value ? value : NOTHING, flags, isDead ? 0 : kind)
   setCellSize(cell, 0, cell.length)
-  const written = cell.write(text, recordAt, recordBytes, 'hex')
-  invariant(written === recordBytes, 'the fields of a record are hexadecimal')
+  writeRecord(cell, recordAt, record, rest)
   copyBytes(stamp, 0, STAMP_BYTES, cell, CELL_STAMP_AT)
   if (expires) setCellExpiryMs(cell, 0, expiryMs)
   setCellRecordBytes(cell, 0, recordBytes)
@@ -242,12 +275,14 @@ export function isSerial(cell: Buffer, at: number): boolean {
  * @throws RangeError as `decodeSerialRecord` does.
  */
 export function serialRecordOf(cell: Buffer, at: number): SerialRecord {
-  return decodeSerialRecord(recordIn(cell, at))
+  const end = at + cellSize(cell, at)
+  return decodeSerialRecord(cell, end - cellRecordBytes(cell, at), end)
 }
 
 /** Like `serialRecordOf`, and cheaper, for callers that do not need the operations. */
 export function serialStateOf(cell: Buffer, at: number): SerialState {
-  return decodeState(recordIn(cell, at))
+  const end = at + cellSize(cell, at)
+  return decodeState(cell, end - cellRecordBytes(cell, at), end)
 }
 
 /** The stamp of the key's last change: the cell's own, unless its record has another one. */
@@ -261,11 +296,6 @@ export function precedenceOf(cell: Buffer, at: number): StampText {
   if (!isSerial(cell, at)) return stampText(cell, at + CELL_STAMP_AT)
   const { precedence, changed } = serialStateOf(cell, at)
   return precedence ?? changed
-}
-
-function recordIn(cell: Buffer, at: number): Buffer {
-  const end = at + cellSize(cell, at)
-  return cell.subarray(end - cellRecordBytes(cell, at), end)
 }
 
 /**

@@ -39,7 +39,7 @@ export function writeUint48(bytes: Uint8Array, at: number, value: number): void 
 }
 
 /** Up to this size a loop is faster than a call. */
-const LOOP_BYTES_MAX = 24
+const LOOP_BYTES_MAX = 48
 
 /** Copies `source[from..to)` to `target[at]` without the checks of `Buffer.copy`. */
 export function copyBytes(
@@ -50,7 +50,11 @@ export function copyBytes(
   at: number,
 ): void {
   if (to - from > LOOP_BYTES_MAX) {
-    target.set(new Uint8Array(source.buffer, source.byteOffset + from, to - from), at)
+    const isWhole = from === 0 && to === source.length
+    target.set(
+      isWhole ? source : new Uint8Array(source.buffer, source.byteOffset + from, to - from),
+      at,
+    )
     return
   }
   const by = at - from

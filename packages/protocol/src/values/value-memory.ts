@@ -27,6 +27,7 @@ export function allocateValue(bytes: number): Buffer {
  * @returns undefined if the space is too small or already in use.
  */
 export function spaceAround(value: Buffer, before: number, after: number): Buffer | undefined {
+  if (value.length < VALUE_BYTES_MIN) return undefined
   const { buffer, byteOffset, length } = value
   const isOwnAllocation =
     byteOffset === BEFORE_BYTES && buffer.byteLength === BEFORE_BYTES + length + AFTER_BYTES

@@ -357,7 +357,7 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   private levelOf(id: number): ConsistencyCode {
-    return (this.requests.get(id)! & (2 ** LEVEL_BITS - 1)) as ConsistencyCode
+    return (this.requests.get(id)! & ((1 << LEVEL_BITS) - 1)) as ConsistencyCode
   }
 
   private getAgain(id: number, key: Buffer, epoch: number): void {
@@ -651,7 +651,7 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   private open(id: number, bytes: number, level: number): void {
-    invariant(bytes < 2 ** (31 - LEVEL_BITS), 'a size fits beside its level')
+    invariant(bytes < 1 << (31 - LEVEL_BITS), 'a size fits beside its level')
     this.requests.set(id, (bytes << LEVEL_BITS) | level)
     this.countBytes(bytes)
   }

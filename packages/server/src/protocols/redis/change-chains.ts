@@ -149,7 +149,8 @@ export class ChangeChains {
 
   private runSingle(key: Buffer, { number, spec, operation }: Link): void {
     const { gateway, writer, level } = this.session
-    gateway.keyService.update(key, operation, { level, ...spec.update }).then(
+    const { mayBeIdle = false } = spec.update!
+    gateway.keyService.update(key, operation, { level, mayBeIdle }).then(
       (reply) => {
         gateway.waiters.wake(key)
         writer.answerInTurns(number, reply)

@@ -277,7 +277,8 @@ export class ElementSession {
       ms = Math.max(ms + 1, state.nowMs)
       counter = 0
     }
-    return ms.toString(16).padStart(12, '0') + counter.toString(16).padStart(4, '0') + NO_TAG
+    const msText = counter === 0 ? ms.toString(16).padStart(12, '0') : latest.slice(0, 12)
+    return msText + counter.toString(16).padStart(4, '0') + NO_TAG
   }
 
   private count(bytes: number): void {

@@ -8,6 +8,8 @@ import {
   type StoredValue,
   ValueKind,
   writeCell,
+  writeHex,
+  writeLatin1,
 } from '@cassiopeia/protocol'
 import type { Change } from './change-list'
 
@@ -62,7 +64,7 @@ export class Generation {
     const cell = Buffer.allocUnsafe(cellBytesOf(name, bytes))
     const flags = CellFlag.clientStamp | (value === undefined ? CellFlag.tombstone : 0)
     writeCell(cell, 0, this.keyOf(name), bytes, flags, ValueKind.bytes)
-    cell.write(stamp, CELL_STAMP_AT, 'hex')
+    writeHex(cell, CELL_STAMP_AT, stamp)
     return cell
   }
 
@@ -80,12 +82,4 @@ export function firstCellValue(key: Buffer): StoredValue {
 
 export function cellBytesOf(name: string, value: Buffer | undefined): number {
   return CELL_HEADER_BYTES + ELEMENT_NAME_AT + name.length + (value?.length ?? 0)
-}
-
-/** Up to this length a loop is faster than a call of native code. */
-const LOOP_BYTES_MAX = 32
-
-export function writeLatin1(target: Buffer, at: number, text: string): void {
-  if (text.length > LOOP_BYTES_MAX) target.write(text, at, 'latin1')
-  else for (let i = 0; i < text.length; i += 1) target[at + i] = text.charCodeAt(i)
 }

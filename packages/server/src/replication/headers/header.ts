@@ -10,9 +10,10 @@ import {
   type StampText,
   type StoredValue,
   stampText,
+  writeLatin1,
 } from '@cassiopeia/protocol'
 import { type Change, ChangeList, changeBytes } from './change-list'
-import { Generation, writeLatin1 } from './generation'
+import { Generation } from './generation'
 
 /** All fields of a header but its changes. */
 export interface HeaderFields {

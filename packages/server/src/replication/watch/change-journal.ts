@@ -186,7 +186,7 @@ export class ChangeJournal {
 
   /** Whether some node follows the changes of this key. */
   isFollowed(key: Buffer): boolean {
-    return this.recordersOf(key).length > 0
+    return this.recorders.size > 0 && this.recordersOf(key).length > 0
   }
 
   /**

@@ -1,4 +1,10 @@
-import { DEFAULT_EXPIRY, pack, type StoredValue, ValueKind } from '@cassiopeia/protocol'
+import {
+  DEFAULT_EXPIRY,
+  pack,
+  type StoredValue,
+  ValueKind,
+  writeLatin1,
+} from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../services/keys/key-operation'
 import { argument, VALUE } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
@@ -109,11 +115,7 @@ function counter(
         if (sum > INTEGER_MAX || sum < INTEGER_MIN) {
           throw refusal('increment or decrement would overflow')
         }
-        const next = {
-          ...numberValue(sum, found?.kind),
-          expiryMs: found?.expiryMs ?? DEFAULT_EXPIRY,
-        }
-        return { next, reply: sum }
+        return { next: numberValue(sum, found?.kind, found?.expiryMs), reply: sum }
       }
     },
   })
@@ -155,8 +157,13 @@ function setRange(offset: Buffer, value: Buffer, valueBytesMax: number): KeyOper
 }
 
 /** A number that an SDK has stored stays a number. Any other one is stored as text. */
-function numberValue(number: bigint, kind: ValueKind | undefined): StoredValue {
-  if (kind !== ValueKind.messagePack) return textValue(Buffer.from(String(number)))
+function numberValue(number: bigint, kind?: ValueKind, expiryMs = DEFAULT_EXPIRY): StoredValue {
+  if (kind !== ValueKind.messagePack) {
+    const digits = String(number)
+    const bytes = Buffer.allocUnsafe(digits.length)
+    writeLatin1(bytes, 0, digits)
+    return textValue(bytes, expiryMs)
+  }
   const isSafe = number >= Number.MIN_SAFE_INTEGER && number <= Number.MAX_SAFE_INTEGER
-  return { kind, bytes: pack(isSafe ? Number(number) : number), expiryMs: 0 }
+  return { kind, bytes: pack(isSafe ? Number(number) : number), expiryMs }
 }

@@ -19,7 +19,7 @@ const ARGUMENTS_SHOWN_MAX = 128
  */
 export function findCommand(request: RequestReader, client: ClientStatus): Command | ReplyError {
   const { isAuthorized, isReadOnly, subscriptions, version } = client
-  const name = request.text(0).toLowerCase()
+  const name = request.commandName()
   const command = COMMANDS.get(name)
   if (!isAuthorized && command?.spec.flags.includes('no_auth') !== true) {
     return client.refuseAnonymous('NOAUTH Authentication required.')

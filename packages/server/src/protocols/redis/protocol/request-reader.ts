@@ -27,6 +27,9 @@ const STAR = 42
 const DOLLAR = 36
 const MINUS = 45
 const ZERO = 48
+const UPPER_A = 65
+const UPPER_Z = 90
+const LOWER_CASE = 0x20
 
 /** What `readLength` returns instead of an offset. */
 const INCOMPLETE = -1
@@ -49,6 +52,8 @@ const GROWTH = 8
 const UNADMITTED_BYTES_MAX = 2 * INPUT_FREE_BYTES
 /** An idle connection keeps space for the offsets of this many arguments. */
 const KEPT_ARGUMENTS_MAX = 1024
+/** No command has a longer name. */
+const KEPT_NAME_MAX = 32
 
 /**
  * Splits a connection's bytes into requests. Pure.
@@ -73,6 +78,7 @@ export class RequestReader {
    * What is wrong with the stream, as Redis reports it. After a fault there are no more requests.
    */
   fault: string | undefined
+  private lastName = ''
   /** Whether the client speaks HTTP to this port. */
   isHttp = false
   /**
@@ -205,6 +211,22 @@ export class RequestReader {
       copies.push(copy)
     }
     return copies
+  }
+
+  /** The current request's first word in lower case. Most repeat the last, and need no new string. */
+  commandName(): string {
+    const { source, lastName } = this
+    const from = this.starts[0]!
+    let isSame = this.ends[0]! - from === lastName.length
+    for (let i = 0; isSame && i < lastName.length; i += 1) {
+      const byte = source[from + i]!
+      const isUpper = byte >= UPPER_A && byte <= UPPER_Z
+      isSame = (isUpper ? byte | LOWER_CASE : byte) === lastName.charCodeAt(i)
+    }
+    if (isSame) return lastName
+    const name = this.text(0).toLowerCase()
+    if (name.length <= KEPT_NAME_MAX) this.lastName = name
+    return name
   }
 
   /** An argument of the current request as text, with one character for each byte. */

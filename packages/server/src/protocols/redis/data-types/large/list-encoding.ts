@@ -58,8 +58,20 @@ function nameOf(kind: number, number: number): Buffer {
   return name
 }
 
+/** The fields of encoded summaries. In a pipeline or a script, the next command needs them again. */
+const decoded = new WeakMap<Buffer, ListSummary>()
+
+function copyOfSummary({ parts, removed, lower, upper, lastId }: ListSummary): ListSummary {
+  // The bounds are stored only with removed elements.
+  return removed.length > 0
+    ? { parts: parts.slice(), removed: removed.slice(), lower, upper, lastId }
+    : { parts: parts.slice(), removed: [], lower: ORIGIN, upper: ORIGIN, lastId }
+}
+
 /** An empty buffer is the summary of a new list. */
 export function decodeSummary(bytes: Buffer): ListSummary {
+  const known = decoded.get(bytes)
+  if (known !== undefined) return copyOfSummary(known)
   const numbers = numbersIn(bytes)
   const [lastId = 0, partCount = 0] = numbers
   const boundsAt = 2 + partCount * PART_NUMBERS
@@ -72,14 +84,18 @@ export function decodeSummary(bytes: Buffer): ListSummary {
   }
 }
 
-export function encodeSummary({ parts, removed, lower, upper, lastId }: ListSummary): Buffer {
+/** @returns bytes that must not be changed. */
+export function encodeSummary(summary: ListSummary): Buffer {
+  const { parts, removed, lower, upper, lastId } = summary
   const numbers = [lastId, parts.length]
   addParts(numbers, parts)
   if (removed.length > 0) {
     numbers.push(lower, upper)
     addParts(numbers, removed)
   }
-  return varintsOf(numbers)
+  const bytes = varintsOf(numbers)
+  decoded.set(bytes, copyOfSummary(summary))
+  return bytes
 }
 
 /**
