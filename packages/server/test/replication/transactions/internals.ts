@@ -3,7 +3,7 @@ import type { SimulatedCluster } from '../../../src'
 /** Whatever a node is made of: for tests that stop it in the middle of something. */
 export type Internal = ReturnType<typeof JSON.parse>
 
-export function partsOf(cluster: SimulatedCluster, node: number): Internal {
+export function partsOf(cluster: { node(index: number): unknown }, node: number): Internal {
   return (cluster.node(node) as Internal).parts
 }
 
