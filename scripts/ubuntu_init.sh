@@ -21,6 +21,7 @@ dry_run=false
 develop=false
 # Whether the service runs with something else than what is installed now.
 changed=false
+replaces=false
 
 usage() {
   cat <<'TEXT'
@@ -247,15 +248,18 @@ start_service() {
   fi
 }
 
-# The node's own answer, by HTTP on its port.
+# The node's own answer, by HTTP on its port. A node at the address of a member whose disk is lost
+# is ready only once it has that member's data, and the command for that comes after this script.
 is_ready() {
-  local address code
+  local address code rest
   address="$(sed -n "s/^listen: *'*\([^' #]*\).*/\1/p" "$SETTINGS")"
   exec 3<>"/dev/tcp/$(host_of "$address")/${address##*:}" || return 1
   printf 'GET /ready HTTP/1.0\r\n\r\n' >&3
   read -r _ code _ <&3
+  rest="$(cat <&3)"
   exec 3>&-
-  [[ $code == 200 ]]
+  if [[ $rest == *'former member'* ]]; then replaces=true; fi
+  [[ $code == 200 || $replaces == true ]]
 } 2>/dev/null
 
 wait_until_ready() {
@@ -288,7 +292,14 @@ The cluster forms when all members run. On each of the others, with a copy of th
   scripts/ubuntu_init.sh --members $members --secret-file COPY
 TEXT
   fi
-  if [[ -n $join ]]; then
+  if [[ $replaces == true ]]; then
+    cat <<TEXT
+
+This node has the address of a member whose data is gone. It is ready once it has taken that place.
+This shows the command, or the progress:
+  ${sudo}cassio members
+TEXT
+  elif [[ -n $join ]]; then
     cat <<TEXT
 
 A node that has joined gets its share of the data by:

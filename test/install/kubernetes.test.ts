@@ -52,8 +52,8 @@ test('kubernetes: a user dials the Service by any of its names: the certificates
   ])
 })
 
-test('kubernetes: a pod has left or lost its disk: it joins again, and waits for its data', () => {
+test('kubernetes: a pod has left or lost its disk: it joins again', () => {
   for (const pod of ['cassiopeia-0', 'cassiopeia-3']) {
-    expect(settingsOf(pod)).toMatchObject({ rejoin: true, replacesItself: true })
+    expect(settingsOf(pod)).toMatchObject({ rejoin: true })
   }
 })

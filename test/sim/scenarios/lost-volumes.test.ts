@@ -32,16 +32,23 @@ async function untilRefilled(pods: Pods, indexes: readonly number[]): Promise<vo
 }
 
 describe(`lost volumes (seed ${SEED})`, () => {
-  test('one of three: the pod joins, and is ready once it has its data', async () => {
-    const pods = await Pods.install(SEED, 3)
-    const old = pods.idOf(1)
-    pods.loseVolume(1)
-    pods.start(1)
-    await untilJoined(pods, [1])
-    await pods.change({ replace: [{ old, by: pods.idOf(1) }] })
-    await untilRefilled(pods, [1])
-    expect([pods.clusterIds.size, await pods.lostKeys()]).toEqual([1, []])
-  }, 60_000)
+  test.each([
+    ['the options of a founder', {}],
+    ['only --join', { members: undefined, rejoin: false }],
+  ])(
+    'one of three, with %s: it joins, and is ready once it has its data',
+    async (_, options) => {
+      const pods = await Pods.install(SEED, 3)
+      const old = pods.idOf(1)
+      pods.loseVolume(1)
+      pods.start(1, options)
+      await untilJoined(pods, [1])
+      await pods.change({ replace: [{ old, by: pods.idOf(1) }] })
+      await untilRefilled(pods, [1])
+      expect([pods.clusterIds.size, await pods.lostKeys()]).toEqual([1, []])
+    },
+    60_000,
+  )
 
   deepTest(
     'two of five: the loss must be accepted, and no pod is ready before it has its data',

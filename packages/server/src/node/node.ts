@@ -205,7 +205,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     const { mutualUse } = this.services.gossipService
     return (
       unreadiness(view, this.parts.stamper, level) ??
-      (this.parts.settings.replacesItself ? replacementReason(view!) : undefined) ??
+      replacementReason(view!) ??
       mutualUse.reason(view, this.parts.time.nowMs)
     )
   }

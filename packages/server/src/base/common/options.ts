@@ -775,7 +775,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
   traces: {
     type: 'object',
     optional: true,
-    doc: 'The collector of traces: { endpoint, headers, resource }. The command reads OTEL_EXPORTER_OTLP_ENDPOINT instead.',
+    doc: 'The collector of traces: { endpoint, headers, resource, … }. The command reads OTEL_EXPORTER_OTLP_ENDPOINT instead.',
   },
   ports: {
     type: 'object',
@@ -814,8 +814,6 @@ export type NodeSettings = {
     ? NodeOptions[Name]
     : Exclude<NodeOptions[Name], undefined>
 } & {
-  /** Whether the node keeps its options after a lost disk, and then replaces its former self. */
-  readonly replacesItself: boolean
   /** The setting that `files` and `filesKeep` ask for. The cluster map has the one in effect. */
   readonly filesSetting: FilesSetting | undefined
   readonly memory: MemoryPlan
@@ -842,7 +840,6 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     listen,
     advertise: own,
     members: members.sort(),
-    replacesItself: join.length > 0 && (listed.length > 0 || parsed.rejoin),
     join: join.map(normal),
     secretsAlso: parsed.secretsAlso ?? [],
     auditPrefixes: parsed.auditPrefixes ?? [],

@@ -1,4 +1,4 @@
-import { ConsistencyLevel } from '@cassiopeia/protocol'
+import { ConsistencyLevel, type TargetPlacement } from '@cassiopeia/protocol'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { Stamper } from '../../base/clock/stamper'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
@@ -29,20 +29,26 @@ export function unreadiness(
  * former member at its address has been copied. A supervisor would otherwise stop the next node.
  */
 export function replacementReason(view: ClusterView): string | undefined {
-  const { members, removed, seats, rows, placement, before } = view.map
-  const { id: ownId, address } = view.memberAt(view.ownIndex)!
+  const { members, removed, seats, rows, before } = view.map
+  const { address } = view.memberAt(view.ownIndex)!
+  // A later member at this address was a stand-in, and this node is back with its own data.
   const isFormer = (each: { readonly id: string; readonly address: string }) =>
-    each.address === address && each.id !== ownId
+    each.address === address && seats.indexOf(each.id) < view.ownIndex
   const former = removed.filter(isFormer).map(({ id }) => id)
-  const namesFormer = (table: Buffer) =>
-    former.some((id) => placementTableOf(table).memberIds.includes(id))
+  const namesFormer = (target: TargetPlacement) =>
+    (target.tables ?? [target]).some(({ placement }) =>
+      former.some((id) => placementTableOf(placement).memberIds.includes(id)),
+    )
   // `--recover` removes members, but leaves them in the placement.
-  if (members.some((each) => isFormer(each) && each.phase !== 'joined') || namesFormer(placement)) {
-    return 'this node has lost its data, and has to replace the former member at its address'
+  if (members.some((each) => isFormer(each) && each.phase !== 'joined') || namesFormer(view.map)) {
+    return (
+      'this node has lost its data, and has to replace the former member at its address: ' +
+      'cassio members shows the command'
+    )
   }
   if (former.length === 0) return undefined
   // After an accepted loss, rows drop their lost holders before the copy begins.
-  const isReplacing = before !== undefined && namesFormer(before.placement)
+  const isReplacing = before !== undefined && namesFormer(before)
   const goal = new GoalRows(view.map, seats)
   for (const [partition, { holders }] of rows) {
     const isOwed =
