@@ -125,6 +125,12 @@ async function report(call: VerbCall, done: string, answer: KeyspaceAnswer): Pro
   const isShown = keyspace !== null && !keyspace.isDropped
   await call.print(isShown ? `${done}\n${renderKeyspaces([keyspace], call.style)}` : done, answer)
   if (pending.length > 0) call.note(`These members will follow later: ${pending.join(', ')}`)
+  if (call.input.flag('level') && keyspace?.level?.startsWith('LOCAL_')) {
+    call.note(
+      'With several datacenters, SDK clients and commands now fail in this keyspace unless they ' +
+        'name their datacenter, or another level.',
+    )
+  }
   if (!isShown || keyspace.movingPartitions === 0) return 'found'
   if (call.input.flag('wait')) await follow(call, epoch)
   else call.note('Its data moves now. See the progress with: cassio members --wait')

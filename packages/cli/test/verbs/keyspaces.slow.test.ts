@@ -13,6 +13,7 @@ it('verbs: keyspace: creates, changes, drops and lists, and explains mistakes', 
     contactPoints: cluster.contactPoints,
     ports: cluster.clientPorts(),
   })
+  const notes: string[] = []
   const run = async (line: string): Promise<string> => {
     const out: string[] = []
     const host = {
@@ -20,7 +21,7 @@ it('verbs: keyspace: creates, changes, drops and lists, and explains mistakes', 
       connected: client.connect().then(() => {}),
       style: plainStyle,
       progress: { show: () => {}, clear: () => {} },
-      note: () => {},
+      note: (text: string) => void notes.push(text),
       write: async (bytes: unknown) => void out.push(String(bytes)),
       readFile: () => Promise.reject(new Error('none')),
     }
@@ -30,6 +31,7 @@ it('verbs: keyspace: creates, changes, drops and lists, and explains mistakes', 
   }
   await run('keyspace sessions --create --rf west=1 --level local_quorum --ttl 30m --quota 50GiB')
   await run('keyspace carts --create --hash-tags')
+  expect(notes).toEqual([expect.stringContaining('unless they name their datacenter')])
   await run('set a 12345 --keyspace carts')
   expect((await run('keyspaces')).split('\n')).toEqual([
     'number  name      replicas       home  level         ttl  size   quota  notes',

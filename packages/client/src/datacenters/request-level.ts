@@ -45,7 +45,9 @@ export function settleLevel(operation: Operation, view: ClusterView, given: Give
 export function noDatacenterError(level: number, view: ClusterView): CassioError {
   const name = consistencyName(level as ConsistencyCode)
   const message = `${name} needs the client's datacenter: ${view.datacenters.join(', ')}`
-  const advice = 'Name one of them with the option datacenter, or with --datacenter.'
+  const advice =
+    'Name one of them with the option datacenter, or with --datacenter. ' +
+    "A call that names no level has its keyspace's."
   return new CassioError('CASSIO_CONFIG', message, { advice })
 }
 
