@@ -83,6 +83,13 @@ groups:
           summary: '{{ $labels.node }} has waited for {{ $value | humanizeDuration }} to join or to get its data'
           description: cassio status says what it waits for, and cassio members how far the change is.
 
+      - alert: CassiopeiaKeyspaceLacksReplicas
+        expr: max(cassiopeia_problem_seconds{problem="lost-replicas"}) > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: 'a keyspace has lacked the replicas of a lost datacenter for {{ $value | humanizeDuration }}'
+          description: The loss of another datacenter could empty it. cassio status names it, and the command to type.
+
       - alert: CassiopeiaPartitionsDegraded
         expr: max(cassiopeia_partitions{state="degraded"}) > 0
         for: 15m

@@ -34,8 +34,9 @@ export async function beginChange(
   }
 }
 
-/** Whether the same nodes stay, and none receives much more data than before. */
+/** Whether the same nodes stay, none receives much more data, and no other data is lost. */
 function isAlike({ plan: now }: MembersAnswer, { plan: agreed }: MembersAnswer): boolean {
+  if (now!.lost !== undefined && now!.lost !== agreed!.lost) return false
   const before = new Map(agreed!.members.map((member) => [member.id, member]))
   const slackBytes = agreed!.bytes / 10
   return now!.members.every((member) => {

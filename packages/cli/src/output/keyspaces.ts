@@ -27,7 +27,10 @@ export function renderKeyspaces(keyspaces: readonly KeyspaceInfo[], style: Style
 }
 
 function replicasOf({ factors, replicationFactor }: KeyspaceInfo): string {
-  if (factors === null) return String(replicationFactor)
+  return factors === null ? String(replicationFactor) : listOf(factors)
+}
+
+function listOf(factors: Readonly<Record<string, number>>): string {
   return Object.entries(factors)
     .map(([datacenter, factor]) => `${datacenter}=${factor}`)
     .join(',')
@@ -42,6 +45,7 @@ function notesOf(keyspace: KeyspaceInfo): string {
   const notes = [
     isDropped && 'dropped',
     quotaBytes !== null && bytes > quotaBytes && 'over its quota',
+    keyspace.lostFactors && `lost ${listOf(keyspace.lostFactors)}`,
     movingPartitions > 0 && `${movingPartitions} partitions to move`,
     hashTags && 'hash tags',
   ]

@@ -92,12 +92,16 @@ export class Scaler {
         cluster: sighting?.cluster,
         unchangedMs: this.unchangedMs(scale, sighting),
       })
-      if (this.closed || !(await this.take(step, scale, sighting))) return
+      const notes = this.closed ? undefined : await this.take(step, scale, sighting)
+      if (notes === undefined) return
       this.failingSinceMs = undefined
       const type = step.kind === 'blocked' ? 'Warning' : 'Normal'
       const cause = found instanceof Error && step.kind === 'blocked' ? ` (${found.message})` : ''
       const event = { type, reason: REASONS[step.kind], message: step.text + cause } as const
       await this.report(scale, event, step.text)
+      for (const message of notes) {
+        await this.report(scale, { type: 'Normal', reason: 'Note', message }, message)
+      }
     } catch (error) {
       if (!(error instanceof CassioError) || error.code === 'CASSIO_CONFIG') throw error
       await this.onFailure(scale, error)
@@ -136,24 +140,29 @@ export class Scaler {
     return nowMs - this.seen.sinceMs
   }
 
-  /** @returns false if the observation turns out to be outdated. */
-  private async take(step: Step, scale: Scale, sighting: Sighting | undefined): Promise<boolean> {
+  /** @returns the notes of the step's plan; undefined if the observation turns out outdated. */
+  private async take(
+    step: Step,
+    scale: Scale,
+    sighting: Sighting | undefined,
+  ): Promise<readonly string[] | undefined> {
     if (step.kind === 'scale') {
       if (step.pods < scale.pods) {
         // A node that is cut off may not know that a pod has got data since. The leader does.
         const { epoch } = await sighting!.client.members()
-        if (epoch !== sighting!.status.epoch) return false
+        if (epoch !== sighting!.status.epoch) return undefined
       }
-      return this.options.set.scale(scale, step.pods)
+      return (await this.options.set.scale(scale, step.pods)) ? [] : undefined
     }
-    if (step.kind !== 'change') return true
+    if (step.kind !== 'change') return []
     const { client, status } = sighting!
     try {
-      await client.members({ action: 'change', change: step.change, epoch: status.epoch })
-      return true
+      const { epoch } = status
+      const { plan } = await client.members({ action: 'change', change: step.change, epoch })
+      return plan?.notes ?? []
     } catch (error) {
       if (!(error instanceof CassioError)) throw error
-      if (error.code === 'CASSIO_STALE_MAP') return false
+      if (error.code === 'CASSIO_STALE_MAP') return undefined
       const message = `${step.text} failed: ${error.message}${adviceOn(error, step.change)}`
       throw new CassioError(error.code, message, {}, { cause: error })
     }

@@ -107,16 +107,25 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
       east.setReplicas()
       await east.until(() => status().members.every(({ datacenter }) => datacenter === 'east'))
 
+      const asked = east.node(0)
+      const create = { action: 'create', name: 'shop' }
+      await east.simulation.run(asked.onClientCall('keyspaces', create, asked.nowMs() + 10_000))
+
       const west = new SimulatedSet(east.simulation, 1, 'db-nodes.west.invalid')
       west.site = { datacenter: 'west', join: east }
       west.setReplicas(2)
       await west.settle()
       expect(describeScheme(status().scheme!)).toBe('east=2 (home), west=1')
+      expect(west.messages()).toContain('keyspace shop gets east=2 (home), west=1')
       // The founders also start with the values that keep them from founding another cluster.
       east.site = { datacenter: 'east', join: west }
       east.restart(1)
       east.setReplicas()
       await east.settle()
+
+      const leader = east.node(0)
+      const purge = { action: 'drop', name: 'shop', purge: true }
+      await east.simulation.run(leader.onClientCall('keyspaces', purge, leader.nowMs() + 10_000))
 
       // One pod is fewer than the home's factor, and enough for west.
       west.setReplicas(1)

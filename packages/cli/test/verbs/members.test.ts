@@ -284,6 +284,20 @@ describe('verbs: members', () => {
     ])
   })
 
+  test('the map has changed, and the same change would lose more: asks again', async () => {
+    const client = new FakeClient()
+    let [epoch, lost] = [41, 'all keys of keyspace a are lost']
+    client.onMembers = ({ action }) => {
+      const answer = planned(epoch, GIB)
+      if (action === 'plan') return { ...answer, plan: { ...answer.plan!, lost } }
+      if (epoch === 42) return { epoch, move: null }
+      ;[epoch, lost] = [42, 'all keys of keyspaces a, b are lost']
+      throw new CassioError('CASSIO_STALE_MAP', 'a keyspace was created')
+    }
+    const answers = ['yes', 'n']
+    expect((await run('members --lost east', { client, answers })).outcome).toBe('missing')
+  })
+
   test('Ctrl-C while data moves: says that the move continues', async () => {
     const client = new FakeClient()
     client.onMembers = serve([])

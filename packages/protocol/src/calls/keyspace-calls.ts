@@ -56,6 +56,8 @@ export interface KeyspaceInfo {
   readonly replicationFactor: number
   /** The replicas by datacenter; null while the cluster does not tell datacenters apart. */
   readonly factors: Readonly<Record<string, number>> | null
+  /** The factors that it had in lost datacenters, and gets back with their nodes. Often absent. */
+  readonly lostFactors?: Readonly<Record<string, number>>
   /** The datacenters that are its home; null like `factors`. */
   readonly home: readonly string[] | null
   /** The consistency level of requests that name none. */

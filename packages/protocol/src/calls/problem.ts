@@ -6,6 +6,7 @@ export type ProblemKind =
   | 'data-damaged'
   | 'node-down'
   | 'no-quorum'
+  | 'lost-replicas'
   | 'versions'
   | 'joining'
   | 'moving'

@@ -53,6 +53,10 @@ export const FeatureLevel = Object.freeze({
   salvage: 6,
   /** The steps of Paxos travel as STEP, and not as calls. */
   paxosSteps: 6,
+  /** A keyspace records the replicas that it has lost with a datacenter, and gets them back. */
+  lostReplicas: 6,
+  /** TRACE may have a `tracestate`. */
+  traceStates: 6,
 })
 
 /** The highest level that this release supports. */

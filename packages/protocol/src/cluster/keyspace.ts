@@ -1,7 +1,7 @@
 import { isKeyspaceId, keyspaceNumber } from '../cells/keyspace-keys'
 import { CassioError } from '../common/errors'
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from './consistency-level'
-import { homeFactor, isScheme, type Scheme } from './scheme'
+import { type DatacenterReplicas, homeFactor, isScheme, type Scheme } from './scheme'
 
 /** The name of keyspace 0, which every cluster has. The cluster map does not list it. */
 export const DEFAULT_KEYSPACE = 'default'
@@ -16,6 +16,8 @@ export interface Keyspace {
   readonly replicationFactor: number
   /** The replicas by datacenter. Present exactly if the cluster has a scheme. */
   readonly scheme?: Scheme
+  /** The factors that it had in datacenters that were given up, until it has them again. */
+  readonly lostReplicas?: readonly Omit<DatacenterReplicas, 'isHome'>[]
   /** The consistency level of requests that name none. */
   readonly level?: ConsistencyLevel
   /** The time to live of writes that name none, in milliseconds. */
@@ -78,12 +80,18 @@ function isKeyspace(given: Keyspace | null): boolean {
   return (
     isPositive(replicationFactor) &&
     (scheme === undefined || (isScheme(scheme) && homeFactor(scheme) === replicationFactor)) &&
+    (given.lostReplicas === undefined || areLostReplicas(given.lostReplicas)) &&
     (level === undefined || CONSISTENCY_LEVELS.includes(level)) &&
     (ttlMs === undefined || isPositive(ttlMs)) &&
     (quotaBytes === undefined || isPositive(quotaBytes)) &&
     (renamedEpoch === undefined || isPositive(renamedEpoch)) &&
     (isDropped === undefined || isDropped === true)
   )
+}
+
+function areLostReplicas(value: unknown): boolean {
+  if (!Array.isArray(value) || value.length === 0) return false
+  return value.every((each) => typeof each?.datacenter === 'string' && isPositive(each.factor))
 }
 
 function isPositive(value: number): boolean {

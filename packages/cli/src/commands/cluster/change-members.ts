@@ -33,7 +33,9 @@ export async function changeMembers(
   }
   try {
     await connected
-    const { epoch } = await begin(client, requestFor(client.clusterMap().members), signal)
+    const begun = await begin(client, requestFor(client.clusterMap().members), signal)
+    const { epoch } = begun
+    for (const note of begun.plan?.notes ?? []) say(io, note)
     signal.addEventListener('abort', sayMoveContinues, { once: true })
     await followMove(client, epoch, { signal }, (move) => progress.show(renderMoveProgress(move)))
     return epoch

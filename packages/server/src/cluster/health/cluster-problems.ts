@@ -15,6 +15,8 @@ export interface SeenMember {
 export interface ClusterState {
   readonly members: readonly SeenMember[]
   readonly partitions: PartitionStates
+  /** Describes the keys in the unavailable partitions. */
+  readonly unavailableKeys: string
   /** The epoch of the cluster map. */
   readonly epoch: number
   /** The data that was lost with the voters that `--recover` has removed; undefined if none was. */
@@ -44,15 +46,13 @@ export function findClusterProblems(state: ClusterState): readonly Finding[] {
 }
 
 function noQuorum(
-  { partitions, epoch, loss, silence }: ClusterState,
+  { partitions, unavailableKeys, epoch, loss, silence }: ClusterState,
   silent: readonly SeenMember[],
 ): Finding[] {
-  const { unavailable, ...others } = partitions
+  const { unavailable, whole, degraded } = partitions
   if (unavailable === 0) return []
-  const share = unavailable / (unavailable + others.whole + others.degraded)
-  const keys = share === 1 ? 'no key' : `${Math.max(1, Math.round(share * 100))}% of the keys`
-  const verb = share === 1 ? 'can' : 'cannot'
-  const what = `${keys} ${verb} be read or written at QUORUM`
+  const subject = whole + degraded === 0 ? 'no key can' : `${unavailableKeys} cannot`
+  const what = `${subject} be read or written at QUORUM`
   if (loss !== undefined) {
     const message = `${what} since lost nodes were removed: ${loss.message}`
     return [{ kind: 'no-quorum', node: '', message, advice: loss.advice }]

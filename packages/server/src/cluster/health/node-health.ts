@@ -11,10 +11,11 @@ import type { Stamper } from '../../base/clock/stamper'
 import { VERSION } from '../../base/common/version'
 import type { NodeTls } from '../../base/transport/node-tls'
 import type { GossipCore } from '../gossip/gossip-core'
-import { acceptLossCommand, describeLosses, pastLossesOf } from '../members/losses'
+import { acceptLossCommand, describePastLosses } from '../members/losses'
 import type { Membership } from '../topology/membership'
 import { findBackupProblems } from './backup-health'
 import { type ClusterState, findClusterProblems } from './cluster-problems'
+import { findKeyspaceProblems } from './keyspace-problems'
 import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
 import { silentDatacenters } from './silent-datacenters'
@@ -90,10 +91,13 @@ export class NodeHealth {
     const { epoch } = view.map
     const loss = partitions.unavailable === 0 ? undefined : this.lossOf(view.map)
     const silence = silentDatacenters(view)
-    const state = { members, partitions, epoch, loss, silence, move: this.parts.move() }
+    const unavailableKeys = this.parts.partitions.unavailableKeysOf(view)
+    const move = this.parts.move()
+    const state = { members, partitions, unavailableKeys, epoch, loss, silence, move }
+    const ofKeyspaces = findKeyspaceProblems(view.map)
     const ofBackups = findBackupProblems(view.map.backups, stamper.reading.wallMs)
     this.cluster.update(
-      [...findClusterProblems(state), ...this.joining(nowMs), ...ofBackups],
+      [...findClusterProblems(state), ...ofKeyspaces, ...this.joining(nowMs), ...ofBackups],
       nowMs,
     )
   }
@@ -135,7 +139,7 @@ export class NodeHealth {
   private lossOf(map: ClusterMap): ClusterState['loss'] {
     if (this.lossMap !== map) {
       this.lossMap = map
-      const message = describeLosses(pastLossesOf(map))
+      const message = describePastLosses(map)
       const advice = `To continue with what is left, type: ${acceptLossCommand(map)}`
       this.loss = message === undefined ? undefined : { message, advice }
     }

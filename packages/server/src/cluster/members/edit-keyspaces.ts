@@ -18,8 +18,10 @@ import { hasEdit, withEdit } from '../access/edit-once'
 import { isSameBlockGoal } from '../topology/goal-rows'
 import { keyspacesMaxOf } from '../topology/keyspace-blocks'
 import type { KeyspaceEditCall } from './leader-calls'
-import { changedScheme, replicasOf } from './plan-schemes'
+import { withoutRecordsOf } from './lost-replicas'
+import { changedScheme } from './plan-schemes'
 import { targetChange, targetOf } from './plan-target'
+import { replicasOf } from './replications'
 
 /**
  * Applies the edits of users to the keyspaces of the cluster map. Pure.
@@ -35,7 +37,7 @@ export interface EditedKeyspaces {
   readonly id: number | undefined
 }
 
-type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme'>
+type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme' | 'lostReplicas'>
 
 /**
  * Applies an edit unless that was done before, by the rule of `access/edit-once.ts`. Otherwise the
@@ -108,7 +110,9 @@ function create(map: ClusterMap, edit: KeyspaceEdit & { action: 'create' }): Edi
 }
 
 function change(map: ClusterMap, known: Keyspace, settings: KeyspaceSettings): EditedKeyspaces {
-  const keyspace = withDefaults({ ...known, ...changedReplicas(map, known, settings) }, settings)
+  const replicas = changedReplicas(map, known, settings)
+  const kept = withoutRecordsOf(known, settings.factors)
+  const keyspace = withDefaults({ ...kept, ...replicas }, settings)
   if (isSame(keyspace, known)) return { change: undefined, id: known.id }
   if (isSameBlockGoal(keyspace, known)) return replace(map, keyspace)
   const target = targetChange(map, { keyspaces: replaced(map, keyspace) })
@@ -146,7 +150,7 @@ function changedReplicas(
   present: Replicas,
   { replicationFactor, factors, home }: KeyspaceSettings,
 ): Replicas {
-  const { scheme } = present
+  const { scheme, lostReplicas = [] } = present
   if (scheme === undefined) {
     if (factors === undefined && home === undefined) {
       return { replicationFactor: replicationFactor ?? present.replicationFactor }
@@ -157,7 +161,12 @@ function changedReplicas(
     )
   }
   const each = scheme.map(({ datacenter, factor }) => [datacenter, replicationFactor ?? factor])
-  const request = { factors: factors ?? Object.fromEntries(each), ...(home && { home }) }
+  // A lost datacenter is unknown to the cluster, but a keyspace may still renounce it.
+  const isAbsent = (name: string) =>
+    lostReplicas.some(({ datacenter }) => datacenter === name) &&
+    scheme.every(({ datacenter }) => datacenter !== name)
+  const given = Object.entries(factors ?? {}).filter(([name, to]) => to > 0 || !isAbsent(name))
+  const request = { factors: Object.fromEntries(factors ? given : each), ...(home && { home }) }
   return replicasOf(changedScheme(map, scheme, request))
 }
 
@@ -172,7 +181,11 @@ function withDefaults(
 
 function isSame(a: Keyspace, b: Keyspace): boolean {
   const fields = ['replicationFactor', 'level', 'ttlMs', 'quotaBytes'] as const
-  return fields.every((field) => a[field] === b[field]) && isSameScheme(a.scheme, b.scheme)
+  return (
+    fields.every((field) => a[field] === b[field]) &&
+    isSameScheme(a.scheme, b.scheme) &&
+    a.lostReplicas?.length === b.lostReplicas?.length
+  )
 }
 
 function freeNumber(map: ClusterMap): number {

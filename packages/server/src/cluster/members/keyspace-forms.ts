@@ -112,12 +112,14 @@ export function describeKeyspaces(map: ClusterMap): KeyspaceInfo[] {
 function describe(keyspace: Keyspace, movingPartitions: number): KeyspaceInfo {
   const { name, id, replicationFactor, scheme, level, ttlMs, quotaBytes, isDropped } = keyspace
   const factors = scheme?.map(({ datacenter, factor }) => [datacenter, factor])
+  const lost = keyspace.lostReplicas?.map(({ datacenter, factor }) => [datacenter, factor])
   return {
     name,
     id,
     number: keyspaceNumber(id),
     replicationFactor,
     factors: factors ? Object.fromEntries(factors) : null,
+    ...(lost && { lostFactors: Object.fromEntries(lost) }),
     home: scheme ? homeOf(scheme) : null,
     level: level ?? null,
     ttlMs: ttlMs ?? null,

@@ -1,5 +1,6 @@
 import type { ClusterMap, ReplicaRow } from '@cassiopeia/protocol'
 import { allRows } from '../topology/map-change'
+import { describeKeyShares, type KeyShares } from './key-shares'
 import { datacentersBySeat, datacentersOf, sharingIn } from './replications'
 import { isLost } from './row-moves'
 
@@ -12,12 +13,10 @@ export interface LossFacts {
 
 /** The data that is lost with nodes that were removed while they held replicas. */
 export interface Losses {
-  /** How many partitions the cluster has. */
-  readonly partitions: number
-  /** How many have no replica left: their keys are lost. */
-  readonly gone: number
-  /** How many have so few replicas left that the latest writes may be missing. */
-  readonly stale: number
+  /** The partitions that have no replica left: their keys are lost. */
+  readonly gone: KeyShares
+  /** The partitions that have so few replicas left that the latest writes may be missing. */
+  readonly stale: KeyShares
   /** The number of partitions for each count of remaining replicas, as in '1 of 3 replicas'. */
   readonly groups: ReadonlyMap<string, number>
   /** Seats whose replicas are missing. */
@@ -35,11 +34,10 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
   const isGone = map.seats.map((id) => dead.has(id) || !members.has(id))
   const groups = new Map<string, number>()
   const missing = new Set<number>()
-  let [gone, stale] = [0, 0]
-  const partitions = (1 + (map.keyspaces?.length ?? 0)) * 2 ** map.partitionBits
-  if (!isGone.includes(true)) return { partitions, gone, stale, groups, missing }
+  const [gone, stale] = [new Map<number, number>(), new Map<number, number>()]
+  if (!isGone.includes(true)) return { gone, stale, groups, missing }
   const sites = datacentersBySeat(map)
-  for (const row of allRows(map).values()) {
+  for (const [partition, row] of allRows(map)) {
     const { holders } = row
     if (!holders.some((seat) => isGone[seat])) continue
     // A silent node may come back. But a change that removes other holders must not rely on that.
@@ -47,13 +45,13 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
     const isLeft = (seat: number) => !isGone[seat] && (!mustAnswer || isLive(seat))
     const left = holders.filter(isLeft).length
     if (!hasLostQuorum(row, (seat) => !isLeft(seat), sites)) continue
-    if (left === 0) gone += 1
-    else stale += 1
+    const [shares, keyspace] = [left === 0 ? gone : stale, partition >>> map.partitionBits]
+    shares.set(keyspace, (shares.get(keyspace) ?? 0) + 1)
     const group = `${left} of ${holders.length} replica${holders.length === 1 ? '' : 's'}`
     groups.set(group, (groups.get(group) ?? 0) + 1)
     for (const seat of holders) if (!isLeft(seat)) missing.add(seat)
   }
-  return { partitions, gone, stale, groups, missing }
+  return { gone, stale, groups, missing }
 }
 
 /**
@@ -77,22 +75,18 @@ export function hasLostQuorum(
   })
 }
 
-/** The losses from nodes that have already been removed. */
-export function pastLossesOf(map: ClusterMap): Losses {
-  return lossesOf(map, { dead: new Set(), isLive: () => true })
+/** Describes the losses from nodes that have already been removed; undefined if there are none. */
+export function describePastLosses(map: ClusterMap): string | undefined {
+  return describeLosses(map, lossesOf(map, { dead: new Set(), isLive: () => true }))
 }
 
 /** Describes the losses for an operator; undefined if nothing is lost. */
-export function describeLosses({ partitions, gone, stale }: Losses): string | undefined {
-  const share = (count: number) => {
-    const percent = (100 * count) / partitions
-    return percent < 1 ? 'less than 1%' : `${Math.round(percent)}%`
-  }
+export function describeLosses(map: ClusterMap, { gone, stale }: Losses): string | undefined {
+  const clause = (shares: KeyShares, fate: string) =>
+    shares.size === 0 ? [] : [`${describeKeyShares(map, shares)} ${fate}`]
   const parts = [
-    ...(gone > 0 ? [`${share(gone)} of the keys are lost, as no replica of them is left`] : []),
-    ...(stale > 0
-      ? [`${share(stale)} of the keys may lack their latest writes, as most replicas are lost`]
-      : []),
+    ...clause(gone, 'are lost, as no replica of them is left'),
+    ...clause(stale, 'may lack their latest writes, as most replicas are lost'),
   ]
   return parts.length === 0 ? undefined : parts.join('; ')
 }

@@ -5,7 +5,7 @@ import {
   type MembersRequest,
   ROW_HOLDERS_MAX,
 } from '@cassiopeia/protocol'
-import type { Losses } from './losses'
+import { describeLosses, type Losses } from './losses'
 import type { PlanFacts } from './plan-input'
 import { listOf, namesDatacenter, refuse } from './plan-input'
 import {
@@ -111,14 +111,13 @@ export function describeSilence(datacenter: string, facts: PlanFacts): string {
  * @param silences From `describeSilence`, for each datacentre that is given up.
  * @throws CassioError CASSIO_REFUSED when acknowledged writes may be lost.
  */
-export function refuseLoss(
-  map: ClusterMap,
-  { groups, missing }: Losses,
-  silences: readonly string[],
-): void {
+export function refuseLoss(map: ClusterMap, losses: Losses, silences: readonly string[]): void {
+  const { groups, missing } = losses
   if (groups.size === 0) return
+  const byKeyspace = map.keyspaces === undefined ? '' : ` (${describeLosses(map, losses)})`
+  const danger = `acknowledged writes may be lost${byKeyspace}`
   if (silences.length > 0) {
-    throw refuse(`acknowledged writes may be lost: ${silences.join('; ')}. Then add --accept-loss`)
+    throw refuse(`${danger}: ${silences.join('; ')}. Then add --accept-loss`)
   }
   const [first, ...more] = [...groups].sort(([a], [b]) => (a < b ? -1 : 1))
   const parts = [
@@ -127,7 +126,7 @@ export function refuseLoss(
   ]
   const absent = map.members.filter(({ id }) => missing.has(map.seats.indexOf(id)))
   const start = absent.length === 0 ? 'Add' : `Start one of ${listOf(absent)}, or add`
-  throw refuse(`${parts.join(', ')}: acknowledged writes may be lost. ${start} --accept-loss`)
+  throw refuse(`${parts.join(', ')}: ${danger}. ${start} --accept-loss`)
 }
 
 /**

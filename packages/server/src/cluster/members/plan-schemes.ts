@@ -1,18 +1,16 @@
 import {
   type ClusterMap,
   type ClusterMember,
-  describeScheme,
-  homeFactor,
   homeOf,
-  isSameScheme,
   type Keyspace,
   type MembersRequest,
   ROW_HOLDERS_MAX,
   type Scheme,
   schemeOf,
 } from '@cassiopeia/protocol'
+import { recordsLostReplicas, withLossRecorded } from './lost-replicas'
 import { checkDatacenter, refuse } from './plan-input'
-import { datacentersOf, type Replication, type Sharing } from './replications'
+import { datacentersOf, type Replication, replicasOf, type Sharing } from './replications'
 
 /** The factors and schemes of all keyspaces. */
 export type Replicas = Omit<Sharing, 'members'>
@@ -22,6 +20,7 @@ export type SchemeRequest = Pick<MembersRequest, 'factors' | 'home'>
 /**
  * The factors and schemes after a change of members. `--rf` and `--home` change keyspace 0. Other
  * keyspaces change only with the cluster's first scheme, and when a datacentre is lost.
+ * `withReplicasBack` changes them when it returns.
  *
  * @throws CassioError CASSIO_REFUSED if the request is impossible.
  */
@@ -48,7 +47,8 @@ export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Rep
   if (map.keyspaces === undefined || !(isFirst || lost.length > 0)) return replicasOf(scheme)
   const keyspaces = map.keyspaces.map((keyspace): Keyspace => {
     const own = isFirst ? followedScheme(map, keyspace, scheme) : without(lost, keyspace, scheme)
-    return { ...keyspace, ...replicasOf(own) }
+    const recorded = recordsLostReplicas(map) ? withLossRecorded(keyspace, lost) : keyspace
+    return { ...recorded, ...replicasOf(own) }
   })
   return { ...replicasOf(scheme), keyspaces }
 }
@@ -148,40 +148,7 @@ export function schemeIn(
   return [{ datacenter, factor: replicationFactor, isHome: true }]
 }
 
-export function replicasOf(scheme: Scheme): { replicationFactor: number; scheme: Scheme } {
-  return { replicationFactor: homeFactor(scheme), scheme }
-}
-
 /** The datacentres of the members that have data. */
 export function holdingDatacenters(members: readonly ClusterMember[]): string[] {
   return datacentersOf(members.filter(({ phase }) => phase !== 'joined'))
-}
-
-/** Says how a change affects the keyspaces other than 0, or that it leaves them out. */
-export function keyspaceNotes(
-  map: ClusterMap,
-  { scheme = [], keyspaces = [] }: Replicas,
-): string[] {
-  const added = datacentersOf(scheme).filter((name) => !hasReplicas(map.scheme, name))
-  const [oldHome, newHome] = [homeOf(map.scheme ?? []).join(), homeOf(scheme).join()]
-  return keyspaces.flatMap(({ name, id, scheme: own, isDropped }) => {
-    if (own === undefined || isDropped) return []
-    const former = map.keyspaces!.find((each) => each.id === id)!.scheme
-    if (!isSameScheme(former, own)) {
-      return [`keyspace ${name} gets ${describeScheme(own)}`]
-    }
-    const lacking = added.filter((datacenter) => !hasReplicas(own, datacenter))
-    const keepsHome = scheme.length > 0 && homeOf(own).join() === oldHome && oldHome !== newHome
-    const change = `cassio keyspace ${name}`
-    return [
-      ...lacking.map(
-        (each) => `keyspace ${name} gets no replicas in ${each}: ${change} --rf ${each}=N`,
-      ),
-      ...(keepsHome ? [`keyspace ${name} keeps its home: ${change} --home ${newHome}`] : []),
-    ]
-  })
-}
-
-function hasReplicas(scheme: Scheme | undefined, name: string): boolean {
-  return scheme?.some(({ datacenter }) => datacenter === name) === true
 }

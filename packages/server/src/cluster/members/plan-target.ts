@@ -5,7 +5,7 @@ import {
   type TargetPlacement,
 } from '@cassiopeia/protocol'
 import { hasSameTables } from '../topology/goal-rows'
-import { acceptLossCommand, describeLosses, pastLossesOf } from './losses'
+import { acceptLossCommand, describePastLosses } from './losses'
 import { refuse } from './plan-input'
 import { namesFormerMembers } from './plan-members'
 import { refuseTooFew } from './plan-refusals'
@@ -45,7 +45,7 @@ export function nextTarget(
  * because new tables would let the cluster continue without the lost replicas.
  */
 export function targetChange(map: ClusterMap, changes: Partial<Sharing>): Omit<MapChange, 'epoch'> {
-  if (namesFormerMembers(map) && describeLosses(pastLossesOf(map)) !== undefined) {
+  if (namesFormerMembers(map) && describePastLosses(map) !== undefined) {
     throw refuse(`lost nodes were removed, so first type: ${acceptLossCommand(map)}`)
   }
   return changeTo(map, nextTarget(map, changes))

@@ -9,10 +9,12 @@ import type {
 } from '@cassiopeia/protocol'
 import { hasSameTables, isSameBlockGoal } from '../topology/goal-rows'
 import { describeLosses, lossesOf } from './losses'
+import { withRecords, withReplicasBack } from './lost-replicas'
 import { planFigures } from './plan-figures'
 import { type PlanFacts, parseRequest, refuse } from './plan-input'
 import { slowerLevels } from './plan-latency'
 import { namesFormerMembers, plannedMembers } from './plan-members'
+import { keyspaceNotes } from './plan-notes'
 import {
   describeSilence,
   refuseFullDisks,
@@ -20,17 +22,10 @@ import {
   refuseLoss,
   refuseTooFew,
 } from './plan-refusals'
-import {
-  holdingDatacenters,
-  keyspaceNotes,
-  plannedReplicas,
-  type Replicas,
-  replicasOf,
-  schemeIn,
-} from './plan-schemes'
+import { holdingDatacenters, plannedReplicas, type Replicas, schemeIn } from './plan-schemes'
 import { nextTables } from './plan-tables'
 import { changeTo, nextTarget, targetOf } from './plan-target'
-import { replicationsOf, type Sharing, sitesOf } from './replications'
+import { replicasOf, replicationsOf, type Sharing, sitesOf } from './replications'
 import { endHoldsAfterLoss } from './tombstone-holds'
 
 const PERMANENT =
@@ -46,7 +41,8 @@ export interface PlannedChange {
  * it will move. It contains only the new target: `Rebalancer` moves the rows afterwards.
  *
  * 1. `plannedMembers` applies the request to the members.
- * 2. `plannedReplicas` applies it to the factors and schemes of the keyspaces.
+ * 2. `plannedReplicas` applies it to the factors and schemes of the keyspaces, and
+ *    `withReplicasBack` restores those in a lost datacentre that returns.
  * 3. `nextTables` places the partitions, separately in each datacentre.
  * 4. `planFigures` and `slowerLevels` estimate the cost.
  *
@@ -60,9 +56,11 @@ export function planChange(
   facts: PlanFacts,
 ): PlannedChange {
   const { members, dead, heirs } = plannedMembers(map, parseRequest(requested), facts)
-  const goal = { ...targetOf(map), members, ...plannedReplicas(map, requested) }
-  if (isSameSharing(goal, map) && !namesFormerMembers(map)) throw refuse('nothing would change')
-  refuseIdleNodes(map, goal, requested)
+  const asked = { ...targetOf(map), members, ...plannedReplicas(map, requested) }
+  if (isSameSharing(asked, map) && !namesFormerMembers(map)) throw refuse('nothing would change')
+  // A returning datacentre needs a factor for keyspace 0, whatever the other keyspaces get back.
+  refuseIdleNodes(map, asked, requested)
+  const goal = withReplicasBack(map, asked)
   refuseTooFew(goal, [map])
   const losses = lossesOf(map, { dead, isLive: (seat) => facts.isLive(seat) })
   const silences = (requested.lost ?? []).map((name) => describeSilence(name, facts))
@@ -70,10 +68,14 @@ export function planChange(
   const target = { ...goal, ...nextTables(map, goal, { heirs }) }
   const plan = planFigures(map, target, facts)
   refuseFullDisks(plan, map.before && planFigures(map, map, facts), facts)
-  const lost = describeLosses(losses)
+  const lost = describeLosses(map, losses)
   const slower = slowerLevels(map, target, facts)
   const isFirstScheme = map.scheme === undefined && goal.scheme !== undefined
-  const notes = [...silences, ...(isFirstScheme ? [PERMANENT] : []), ...keyspaceNotes(map, goal)]
+  const notes = [
+    ...silences,
+    ...(isFirstScheme ? [PERMANENT] : []),
+    ...keyspaceNotes(map, goal, losses),
+  ]
   return {
     change: {
       epoch: map.epoch,
@@ -133,9 +135,11 @@ function replicasBefore(map: ClusterMap, before: TargetPlacement): Replicas {
     const scheme = isFirstScheme ? schemeIn(holding[0]!, former) : former.scheme
     return { id, replicas: scheme === undefined ? { replicationFactor } : replicasOf(scheme) }
   })
-  const keyspaces = map.keyspaces?.map(
-    (each): Keyspace => ({ ...each, ...others.find(({ id }) => id === each.id)?.replicas }),
-  )
+  const keyspaces = map.keyspaces?.map((each): Keyspace => {
+    const former = before.keyspaces?.find(({ id }) => id === each.id) ?? each
+    const replicas = others.find(({ id }) => id === each.id)?.replicas
+    return withRecords({ ...each, ...replicas }, former.lostReplicas)
+  })
   return { ...first!.replicas, ...(keyspaces && { keyspaces }) }
 }
 

@@ -9,7 +9,7 @@ import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { votersOf } from '../topology/voters'
 import type { LevelRaiser } from './feature-level-raiser'
-import { acceptLossCommand, describeLosses, pastLossesOf } from './losses'
+import { acceptLossCommand, describePastLosses } from './losses'
 import { endHoldsAfterLoss } from './tombstone-holds'
 
 /** Gives other nodes time to answer, and to send a newer map. */
@@ -173,7 +173,7 @@ async function readUsed(disk: Disk, path: string): Promise<UsedRecovery> {
 }
 
 function logRecovery(logger: Logger, map: ClusterMap, lost: readonly string[]): void {
-  const losses = describeLosses(pastLossesOf(map))
+  const losses = describePastLosses(map)
   logger.warn('this node decides on members from now on; lost voters are removed', {
     lost,
     losses: losses ?? 'none',

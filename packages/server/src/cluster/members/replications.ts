@@ -2,8 +2,10 @@ import {
   type ClusterMap,
   type ClusterMember,
   DEFAULT_KEYSPACE,
+  homeFactor,
   type Keyspace,
   keyspaceNumber,
+  type Scheme,
   type TargetPlacement,
 } from '@cassiopeia/protocol'
 
@@ -27,6 +29,11 @@ export function replicationsOf(target: Omit<Sharing, 'members'>): Replication[] 
   const { replicationFactor, scheme, keyspaces = [] } = target
   const first = { name: DEFAULT_KEYSPACE, id: 0, replicationFactor, ...(scheme && { scheme }) }
   return [first, ...keyspaces]
+}
+
+/** The fields of a keyspace or a map that has this scheme. */
+export function replicasOf(scheme: Scheme): { replicationFactor: number; scheme: Scheme } {
+  return { replicationFactor: homeFactor(scheme), scheme }
 }
 
 /** The sites in which some keyspace has replicas, sorted by name. */

@@ -1,5 +1,6 @@
 import { PartitionWatch } from '../../../src/cluster/health/partition-states'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
+import { withKeyspace } from '../members/plan-support'
 import { makeMap } from '../members/support'
 
 describe('partition states', () => {
@@ -20,5 +21,13 @@ describe('partition states', () => {
     expect(rowOf).not.toHaveBeenCalled()
     live.delete(2)
     expect(watch.statesOf(view).unavailable).toBeGreaterThan(0)
+    expect(watch.unavailableKeysOf(view)).toMatch(/^\d+% of the keys$/)
+  })
+
+  it('partition states: only a keyspace with one replica is unavailable: it is named', () => {
+    const map = withKeyspace(makeMap('abcd'), 'cache', { replicationFactor: 1 })
+    const view = new ClusterView(map, map.seats[0]!, new Map())
+    jest.spyOn(view, 'isLive').mockImplementation((seat) => seat !== 3)
+    expect(new PartitionWatch().unavailableKeysOf(view)).toBe('25% of the keys of keyspace cache')
   })
 })

@@ -5,6 +5,7 @@ import { findOwnProblems, findTlsProblems } from '../../../src/cluster/health/ow
 
 const HEALTHY = { diskFull: false, slowestSyncMs: 40, damages: [] }
 const WHOLE = { whole: 16, degraded: 0, unavailable: 0 }
+const REST = { unavailableKeys: '6% of the keys', move: null, epoch: 7 }
 
 function member(address: string, changes = {}) {
   return { address, isAlive: true, isConnected: true, version: '0.2.0', ...changes }
@@ -43,14 +44,14 @@ describe('problems', () => {
 
   test('problems: of a cluster: nothing while all members answer with the same version', () => {
     const members = [member('a:1'), member('b:1'), member('c:1', { version: undefined })]
-    expect(findClusterProblems({ members, partitions: WHOLE, move: null, epoch: 7 })).toEqual([])
+    expect(findClusterProblems({ members, partitions: WHOLE, ...REST })).toEqual([])
   })
 
   test('problems: of a cluster: two of three nodes are dead: the failure comes first, with advice', () => {
     const dead = { isAlive: false, isConnected: false }
     const members = [member('a:1'), member('b:1', dead), member('c:1', dead)]
     const partitions = { whole: 0, degraded: 0, unavailable: 16 }
-    const [first, ...others] = findClusterProblems({ members, partitions, move: null, epoch: 7 })
+    const [first, ...others] = findClusterProblems({ members, partitions, ...REST })
     expect(first).toMatchObject({ kind: 'no-quorum', node: '' })
     expect(first!.message).toMatch(/^no key can be read or written/)
     expect(first!.advice).toMatch(/b:1, c:1.*--recover 7/)
@@ -63,7 +64,7 @@ describe('problems', () => {
 
   test('problems: of a cluster: a few keys lack a quorum: their share is named', () => {
     const partitions = { whole: 12, degraded: 3, unavailable: 1 }
-    const [only] = findClusterProblems({ members: [], partitions, move: null, epoch: 7 })
+    const [only] = findClusterProblems({ members: [], partitions, ...REST })
     expect(only!.message).toMatch(/^6% of the keys cannot be read/)
   })
 
@@ -73,14 +74,14 @@ describe('problems', () => {
       member('b:1', { version: '0.9.1' }),
       member('c:1', { version: '0.10.0' }),
     ]
-    const [only] = findClusterProblems({ members, partitions: WHOLE, move: null, epoch: 7 })
+    const [only] = findClusterProblems({ members, partitions: WHOLE, ...REST })
     expect(only!.message).toContain('0.10.0 on a:1, c:1; 0.9.1 on b:1')
     expect(only!.advice).toBe('Upgrade to 0.10.0: b:1.')
   })
 
   test('problems: of a cluster: a change of members that waits for a node', () => {
     const move = { waiting: [{ node: 'd:1', replicas: 7, reason: 'its disk is full' }] }
-    const [only] = findClusterProblems({ members: [], partitions: WHOLE, move, epoch: 7 })
+    const [only] = findClusterProblems({ members: [], partitions: WHOLE, ...REST, move })
     expect(only).toMatchObject({ kind: 'moving', node: 'd:1' })
     expect(only!.message).toMatch(/7 replicas .* its disk is full/)
   })

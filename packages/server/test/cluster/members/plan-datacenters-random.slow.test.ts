@@ -11,9 +11,9 @@ import { testSeeds } from '../../../../../test/seed'
 import { SeededRandom } from '../../../../placement/test/support'
 import { isFulfilled } from '../../../src/cluster/members/fulfilled'
 import { cancelChange } from '../../../src/cluster/members/plan'
-import { replicasOf } from '../../../src/cluster/members/plan-schemes'
 import {
   factorIn,
+  replicasOf,
   replicationsOf,
   sharingIn,
   sitesOf,

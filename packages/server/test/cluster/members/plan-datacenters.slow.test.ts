@@ -4,8 +4,8 @@ import { isFulfilled } from '../../../src/cluster/members/fulfilled'
 import { acceptLossCommand } from '../../../src/cluster/members/losses'
 import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import { planProgress } from '../../../src/cluster/members/plan-progress'
-import { replicasOf } from '../../../src/cluster/members/plan-schemes'
 import { targetChange } from '../../../src/cluster/members/plan-target'
+import { replicasOf } from '../../../src/cluster/members/replications'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import {
@@ -248,7 +248,9 @@ describe('plan: a lost datacenter', () => {
     const map = withKeyspace(both, 'only', replicasOf(schemeOf({ east: 2 }, ['east'])))
     const begun = begin(map, requested, EAST)
     expect(schemes(begun)).toEqual(['west=3 (home)', 'west=1 (home)', 'west=2 (home)'])
-    expect(plan(map, requested, EAST).plan.lost).toMatch(/^33% of the keys are lost.*67% of/)
+    expect(plan(map, requested, EAST).plan.lost).toMatch(
+      /^all keys of keyspace only are lost.*; all keys of keyspaces default, both may lack/,
+    )
     expect([map, begun].map((each) => isFulfilled(each, requested, 1))).toEqual([false, true])
     expect(() => cancelChange(begun)).toThrow('the nodes of east have left')
     // Only these nodes have the keyspace `only`.

@@ -19,8 +19,11 @@ export function nodes(names: string, datacenter: string) {
   return [...names].map((name) => makeMember(name, { datacenter }))
 }
 
-export function upgraded(map: ClusterMap): ClusterMap {
-  return applyChange(map, { epoch: map.epoch, featureLevel: FeatureLevel.datacenters })
+export function upgraded(
+  map: ClusterMap,
+  featureLevel: number = FeatureLevel.datacenters,
+): ClusterMap {
+  return applyChange(map, { epoch: map.epoch, featureLevel })
 }
 
 /** Gives every row its goal, and ends the change. */

@@ -33,6 +33,11 @@ const KEYSPACE = {
     id: COUNT,
     number: COUNT,
     isDropped: FLAG,
+    lostFactors: {
+      type: 'object',
+      additionalProperties: COUNT,
+      description: 'The factors that it had in lost datacenters, and gets back with their nodes.',
+    },
     movingPartitions: COUNT,
     bytes: { ...COUNT, description: 'One copy of all live keys and values. An estimate.' },
   },

@@ -1,0 +1,44 @@
+import type { ClusterMap, Keyspace } from '@cassiopeia/protocol'
+import { factorIn, sharingIn, sitesOf } from '../members/replications'
+import type { Finding } from './own-problems'
+
+/**
+ * Finds the keyspaces that have lost replicas with a datacenter, and lack them in a datacenter that
+ * holds data now: one of another name, or the lost one with too few nodes. While the cluster has no
+ * such datacenter, an operator can do nothing about the loss, so it is no problem. Pure.
+ */
+export function findKeyspaceProblems(map: ClusterMap): readonly Finding[] {
+  const cases = (map.keyspaces ?? []).flatMap((keyspace) => describeLack(map, keyspace) ?? [])
+  if (cases.length === 0) return []
+  const message = cases.map((each) => each.message).join('; ')
+  const advice = cases.map((each) => each.advice).join(' ')
+  return [{ kind: 'lost-replicas', node: '', message, advice }]
+}
+
+function describeLack(
+  map: ClusterMap,
+  keyspace: Keyspace,
+): Pick<Finding, 'message' | 'advice'> | undefined {
+  const { name, lostReplicas, isDropped } = keyspace
+  if (lostReplicas === undefined || isDropped) return undefined
+  const command = `cassio keyspace ${name} --rf`
+  const present = lostReplicas.map(
+    ({ datacenter }) => `${datacenter}=${factorIn(keyspace, datacenter)}`,
+  )
+  const keep = `To leave it as it is: ${command} ${present.join(',')}.`
+  const short = lostReplicas.find(({ datacenter }) => factorIn(keyspace, datacenter) > 0)
+  if (short !== undefined) {
+    const { datacenter, factor } = short
+    const count = `${factorIn(keyspace, datacenter)} of its ${factor} replicas`
+    const message = `keyspace ${name} has only ${count} in ${datacenter} back`
+    return { message, advice: `Add nodes to ${datacenter}, and ${name} gets the others. ${keep}` }
+  }
+  const site = sitesOf(map).find((each) => factorIn(keyspace, each) === 0)
+  if (site === undefined) return undefined
+  const lost = lostReplicas.map(({ datacenter }) => datacenter).join(', ')
+  const factor = Math.min(lostReplicas[0]!.factor, sharingIn(map.members, site).length)
+  return {
+    message: `keyspace ${name} has lost its replicas in ${lost}, and has none in ${site}`,
+    advice: `Type: ${command} ${site}=${factor}. ${keep}`,
+  }
+}

@@ -1,0 +1,73 @@
+import {
+  type ClusterMap,
+  type DatacenterFactors,
+  FeatureLevel,
+  featureLevelOf,
+  homeOf,
+  type Keyspace,
+  schemeOf,
+} from '@cassiopeia/protocol'
+import { factorIn, replicasOf, type Sharing, sharingIn } from './replications'
+
+/**
+ * A keyspace records the replicas that `--lost` takes from it, so that it gets them back. Pure.
+ *
+ * 1. `--lost` records the keyspace's factor in each datacenter that it gives up.
+ * 2. A change that adds nodes to such a datacenter restores the factor, as far as there are nodes.
+ *    The home stays where it is, and the record ends once the factor is whole.
+ * 3. The keyspace's own `--rf` ends the record of each datacenter that it names.
+ *
+ * Rejected: giving a returning datacenter to all keyspaces, as the first scheme does. That would
+ * copy data to a site from which an operator has kept it.
+ */
+
+type LostReplicas = NonNullable<Keyspace['lostReplicas']>
+
+/** Whether `--lost` makes records in this cluster. */
+export function recordsLostReplicas(map: ClusterMap): boolean {
+  return featureLevelOf(map) >= FeatureLevel.lostReplicas
+}
+
+/** Step 1. @param keyspace Still has its scheme from before the loss. */
+export function withLossRecorded(keyspace: Keyspace, lost: readonly string[]): Keyspace {
+  const { scheme = [], lostReplicas = [] } = keyspace
+  // A datacenter may be lost again before it has all its replicas back.
+  const isNew = (name: string) => lostReplicas.every(({ datacenter }) => datacenter !== name)
+  const added = scheme
+    .filter(({ datacenter }) => lost.includes(datacenter) && isNew(datacenter))
+    .map(({ datacenter, factor }) => ({ datacenter, factor }))
+  return withRecords(keyspace, [...lostReplicas, ...added])
+}
+
+/** Step 2. @returns `goal` itself if no keyspace gets replicas back. */
+export function withReplicasBack<Goal extends Sharing>(map: ClusterMap, goal: Goal): Goal {
+  const nodesIn = (name: string) => sharingIn(goal.members, name).length
+  const grows = ({ datacenter }: LostReplicas[number]) =>
+    nodesIn(datacenter) > sharingIn(map.members, datacenter).length
+  if (!goal.keyspaces?.some(({ lostReplicas }) => lostReplicas?.some(grows))) return goal
+  const keyspaces = goal.keyspaces.map((keyspace): Keyspace => {
+    const { scheme = [], lostReplicas = [] } = keyspace
+    const factors = new Map(scheme.map(({ datacenter, factor }) => [datacenter, factor]))
+    for (const { datacenter, factor } of lostReplicas.filter(grows)) {
+      factors.set(datacenter, Math.min(factor, nodesIn(datacenter)))
+    }
+    const next = schemeOf(Object.fromEntries(factors), homeOf(scheme))
+    const restored = { ...keyspace, ...replicasOf(next) }
+    const left = lostReplicas.filter((each) => factorIn(restored, each.datacenter) < each.factor)
+    return withRecords(restored, left)
+  })
+  return { ...goal, keyspaces }
+}
+
+/** Step 3. */
+export function withoutRecordsOf(keyspace: Keyspace, named: DatacenterFactors = {}): Keyspace {
+  const { lostReplicas = [] } = keyspace
+  const left = lostReplicas.filter(({ datacenter }) => !Object.hasOwn(named, datacenter))
+  return withRecords(keyspace, left)
+}
+
+/** The keyspace with exactly these records. */
+export function withRecords(keyspace: Keyspace, lostReplicas: LostReplicas = []): Keyspace {
+  const { lostReplicas: _, ...rest } = keyspace
+  return lostReplicas.length === 0 ? rest : { ...rest, lostReplicas }
+}
