@@ -7,7 +7,7 @@ RUN apt-get update \
 
 # The default is one node that programs on the same machine reach by the port that Docker publishes.
 ENV CASSIO_DATA=/data \
-  CASSIO_LISTEN=0.0.0.0:9000 \
+  CASSIO_LISTEN=[::]:9000 \
   CASSIO_ADVERTISE=127.0.0.1:9000 \
   CASSIO_MEMBERS=127.0.0.1:9000
 

@@ -43,6 +43,7 @@ spec:
   template:
     metadata:
       labels: { app: cassiopeia }
+      annotations: { cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: scratch }
     spec:
       # Otherwise Kubernetes sets variables named after the service, such as CASSIOPEIA_PORT.
       enableServiceLinks: false
@@ -73,7 +74,7 @@ spec:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: CASSIO_LISTEN
-              value: 0.0.0.0:9000
+              value: "[::]:9000"
             - name: CASSIO_ADVERTISE
               value: $(POD).cassiopeia:9000
             - name: CASSIO_MEMBERS
@@ -112,7 +113,11 @@ spec:
           # Clients hear of the end before the port closes. Kubernetes 1.30 or later.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
-          volumeMounts: [{ name: data, mountPath: /data }]
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            # For commands that run in the pod, such as a restore or an export.
+            - { name: scratch, mountPath: /tmp }
+      volumes: [{ name: scratch, emptyDir: {} }]
   volumeClaimTemplates:
     - metadata:
         name: data

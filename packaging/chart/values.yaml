@@ -65,7 +65,12 @@ backup:
   # s3://BUCKET/PREFIX, or a directory under /backup if there is a `claim`.
   to: ""
   every: 5m
+  # How far back a restore can go, or `forever`.
   keep: 14d
+  # Begins with a full backup at each start of the pod, as after a change of the key.
+  full: false
+  # Further arguments of `cassio backup`, such as [--keyspace, shop].
+  args: []
   # A Secret with the key of the backups under the key `key`. Keep a copy outside Kubernetes.
   keySecret: ""
   unencrypted: false
@@ -78,6 +83,8 @@ backup:
   serviceAccountAnnotations: {}
   env: {}
   memory: 1Gi
+  # The space for temporary files that the pod requests on its machine. It is no limit.
+  scratch: 1Gi
 
 # Restores a backup into a new cluster, with the key, credentials and claim of `backup`. It never
 # writes into a cluster that has data.
@@ -87,6 +94,10 @@ restore:
   at: ""
   # The id of the cluster that was saved, if the address has backups of several.
   cluster: ""
+  # The replicas of the keyspaces, such as 3 or east=3,west=3. Default: as they were saved.
+  rf: ""
+  # Further arguments of `cassio restore`, such as [--skip-users].
+  args: []
 
 traces:
   # An OpenTelemetry collector that accepts OTLP over HTTP, such as http://collector:4318.

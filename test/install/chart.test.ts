@@ -149,6 +149,43 @@ testWithHelm(
   },
 )
 
+testWithHelm('chart: nodes: listen on both families unless told otherwise, and have a /tmp', () => {
+  const [usual, told] = [{}, { listen: '0.0.0.0:9000' }].map(
+    (settings) => render({ settings })['StatefulSet db'],
+  )
+  expect([usual, told].map((each) => variablesOf(each).CASSIO_LISTEN)).toEqual([
+    '[::]:9000',
+    '0.0.0.0:9000',
+  ])
+  expect(containerOf(usual).volumeMounts).toContainEqual({ name: 'scratch', mountPath: '/tmp' })
+  expect(usual.spec.template.spec.volumes).toContainEqual({ name: 'scratch', emptyDir: {} })
+})
+
+testWithHelm('chart: backup and restore: all values reach the commands; one claim', () => {
+  const common = { to: '/backup/db', keySecret: 'key', claim: 'disk' }
+  const objects = render({
+    backup: { ...common, keep: 'forever', full: true, args: ['--keyspace', 'shop'] },
+    restore: { from: '/backup/db', cluster: 36_686_012, rf: 3, args: ['--skip-users'] },
+  })
+  const workloads = [objects['Deployment db-backup'], jobOf(objects)]
+  expect(workloads.map((each) => containerOf(each).args.join(' '))).toEqual([
+    'backup /backup/db --every 5m --full --keyspace shop',
+    'restore /backup/db --once --cluster 36686012 --rf 3 --skip-users',
+  ])
+  for (const workload of workloads) {
+    const { args, resources } = containerOf(workload)
+    expect(args.filter((each: unknown) => typeof each !== 'string')).toEqual([])
+    expect(resources.requests['ephemeral-storage']).toBe('1Gi')
+    // The scheduler places the first pod only if the rule selects that pod itself.
+    const { metadata, spec } = workload.spec.template
+    const [{ labelSelector }] =
+      spec.affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution
+    const [{ key, values }] = labelSelector.matchExpressions
+    expect(metadata.labels).toMatchObject(labelSelector.matchLabels)
+    expect(values).toContain(metadata.labels[key])
+  }
+})
+
 const WEST = { datacenter: 'west', join: ['db-nodes.east.svc:9000'], existingSecret: 'shared' }
 
 testWithHelm('chart: a second datacenter: its pods only join, and its scaler adds them', () => {
@@ -182,7 +219,7 @@ testWithHelm('chart: values that look like YAML, numbers or variables: stay text
   const nodes = objects['StatefulSet on']
   const asText = { odd, yes: 'true', no: 'no', count: '12345678' }
   const unexpanded = odd.replace('$', () => '$$')
-  expect(nodes.spec.template.metadata.annotations).toEqual(asText)
+  expect(nodes.spec.template.metadata.annotations).toMatchObject(asText)
   expect(variablesOf(nodes)).toMatchObject({ ...asText, odd: unexpanded })
   expect(containerOf(nodes).image).toBe(odd)
   expect(nodes.spec.template.spec.volumes[0].secret.secretName).toBe('1e3')
@@ -195,6 +232,7 @@ testWithHelm.each([
   [{ memory: '2GB' }, 'memory'],
   [{ name: '1.db' }, 'cannot name a Service'],
   [{ settings: { members: 'a:1' } }, 'sets the option members itself'],
+  [{ settings: { listen: '127.0.0.1:9000' } }, 'set listen to [::]:9000'],
   [{ backup: { to: 's3://acme/db' } }, 'backup.keySecret'],
   [{ backup: { to: '/backup/db', keySecret: 'key' } }, 'needs backup.claim'],
   [{ ...WEST, datacenter: '' }, 'join needs datacenter'],

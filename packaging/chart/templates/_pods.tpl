@@ -59,6 +59,19 @@ securityContext:
 {{ include "cassiopeia.pod" $root }}
 serviceAccountName: {{ print (include "cassiopeia.name" $root) "-backup" | quote }}
 automountServiceAccountToken: false
+{{- if $backup.claim }}
+# A claim may be mounted on only one machine, so the second of these pods follows the first.
+affinity:
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: cassiopeia
+            app.kubernetes.io/instance: {{ include "cassiopeia.name" $root | quote }}
+          matchExpressions:
+            - { key: app.kubernetes.io/component, operator: In, values: [backup, restore] }
+{{- end }}
 containers:
   - name: {{ first (last .) }}
     {{- include "cassiopeia.container" $root | nindent 4 }}
@@ -79,7 +92,12 @@ containers:
     envFrom: [{ secretRef: { name: {{ quote . }} } }]
     {{- end }}
     resources:
-      requests: { cpu: 100m, memory: {{ quote $backup.memory }} }
+      requests:
+        cpu: 100m
+        memory: {{ quote $backup.memory }}
+        {{- with $backup.scratch }}
+        ephemeral-storage: {{ quote . }}
+        {{- end }}
       limits: { memory: {{ quote $backup.memory }} }
     volumeMounts:
       {{- include "cassiopeia.secretMount" $root | nindent 6 }}

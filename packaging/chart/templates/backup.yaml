@@ -7,9 +7,12 @@ metadata:
   annotations: {{ include "cassiopeia.texts" $backup.serviceAccountAnnotations }}
 {{- end }}
 {{- if $backup.to }}
-{{- $args := list "backup" $backup.to "--every" $backup.every "--keep" $backup.keep }}
+{{- $args := list "backup" $backup.to "--every" $backup.every }}
+{{- if ne $backup.keep "forever" }}{{ $args = concat $args (list "--keep" $backup.keep) }}{{ end }}
+{{- if $backup.full }}{{ $args = append $args "--full" }}{{ end }}
 {{- if $backup.unencrypted }}{{ $args = append $args "--unencrypted" }}{{ end }}
 {{- if $backup.filesInPlace }}{{ $args = append $args "--files-in-place" }}{{ end }}
+{{- range $backup.args }}{{ $args = append $args . }}{{ end }}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -18,10 +18,15 @@
 {{- fail (printf "the cluster was founded with replicationFactor %d, and its nodes would not start with %d: to change it, restore a backup into a new release" $founded $factor) }}
 {{- end }}
 
-{{- range list "listen" "advertise" "members" "join" "rejoin" "found" "found-immediately" "data" "rf" "rack" "secret" "secret-file" "tls-names" "files" }}
+{{- range list "advertise" "members" "join" "rejoin" "found" "found-immediately" "data" "rf" "rack" "secret" "secret-file" "tls-names" "files" }}
 {{- if or (hasKey $.Values.settings .) (hasKey $.Values.env (print "CASSIO_" (upper . | replace "-" "_"))) }}
 {{- fail (printf "the chart sets the option %s itself: remove it from settings and env, and see values.yaml" .) }}
 {{- end }}
+{{- end }}
+
+{{- $listen := get (.Values.env | default dict) "CASSIO_LISTEN" | default (get (.Values.settings | default dict) "listen") | toString }}
+{{- if and $listen (not (has $listen (list "[::]:9000" "0.0.0.0:9000"))) }}
+{{- fail "the probes and Services need the port 9000 on the pod's own address: set listen to [::]:9000, or to 0.0.0.0:9000 for IPv4 alone" }}
 {{- end }}
 
 {{- if and .Values.datacenter (or (hasKey .Values.settings "datacenter") (hasKey .Values.env "CASSIO_DATACENTER")) }}

@@ -2,7 +2,8 @@
 {{- $labels := include "cassiopeia.labels" (list . "node") }}
 {{- $service := include "cassiopeia.serviceHost" . }}
 {{- $tlsNames := list $name (print $name "." .Release.Namespace) $service (print $service "." .Values.clusterDomain) }}
-{{- $variables := dict }}
+{{- /* All addresses of both families. The kubelet probes the pod's first one, which may be IPv6. */}}
+{{- $variables := dict "CASSIO_LISTEN" "[::]:9000" }}
 {{- if not (hasKey .Values.settings "tls-cert") }}
 {{- $_ := set $variables "CASSIO_TLS_NAMES" (concat $tlsNames .Values.tlsNames | join ",") }}
 {{- end }}
@@ -23,6 +24,11 @@
 {{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
 {{- if lt (mulf (trimSuffix $unit .Values.memory) (get $units $unit)) $units.Gi }}
 {{- $_ := set $variables "MALLOC_MMAP_THRESHOLD_" "131072" }}
+{{- end }}
+{{- /* Otherwise the volume for /tmp would keep the cluster autoscaler from moving the pod. */}}
+{{- $annotations := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "scratch" }}
+{{- range $annotation, $value := .Values.podAnnotations }}
+{{- $_ := set $annotations $annotation $value }}
 {{- end }}
 {{- range $variable, $value := .Values.env }}
 {{- $_ := set $variables $variable $value }}
@@ -54,7 +60,7 @@ spec:
     metadata:
       labels:
         {{- $labels | nindent 8 }}
-      annotations: {{ include "cassiopeia.texts" .Values.podAnnotations }}
+      annotations: {{ include "cassiopeia.texts" $annotations }}
     spec:
       {{- include "cassiopeia.pod" . | nindent 6 }}
       serviceAccountName: "{{ $name }}-nodes"
@@ -89,7 +95,6 @@ spec:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: CASSIO_DATA, value: /data }
-            - { name: CASSIO_LISTEN, value: "0.0.0.0:9000" }
             - { name: CASSIO_ADVERTISE, value: "$(POD).{{ include "cassiopeia.nodesHost" . }}:9000" }
             {{- if not .Values.join }}
             # A pod with an empty volume joins the cluster if there is one. The founders found one
@@ -131,9 +136,12 @@ spec:
             preStop: { sleep: { seconds: 5 } }
           volumeMounts:
             - { name: data, mountPath: /data }
+            # For commands that run in the pod, such as a restore or an export.
+            - { name: scratch, mountPath: /tmp }
             {{- include "cassiopeia.secretMount" . | nindent 12 }}
       volumes:
         {{- include "cassiopeia.secretVolume" . | nindent 8 }}
+        - { name: scratch, emptyDir: {} }
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

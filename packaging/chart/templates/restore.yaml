@@ -1,7 +1,11 @@
 {{- if .Values.restore.from }}
 {{- $args := list "restore" .Values.restore.from "--once" }}
-{{- with .Values.restore.at }}{{ $args = concat $args (list "--at" .) }}{{ end }}
-{{- with .Values.restore.cluster }}{{ $args = concat $args (list "--cluster" .) }}{{ end }}
+{{- range $option := list "at" "cluster" "rf" }}
+{{- /* `with` would skip the number 0, with which the id of a cluster may begin. */}}
+{{- $value := get $.Values.restore $option }}
+{{- if toString $value }}{{ $args = concat $args (list (print "--" $option) $value) }}{{ end }}
+{{- end }}
+{{- range .Values.restore.args }}{{ $args = append $args . }}{{ end }}
 {{- $pod := include "cassiopeia.backupPod" (list . $args) -}}
 # The pod of a Job cannot change, so other values make a new Job. That does no harm: with --once
 # the cluster itself decides, and a cluster that has data is left alone.

@@ -135,7 +135,7 @@ export class Kubelet {
     }
     // All pods share one network stack and one machine's memory.
     if (env.CASSIO_LISTEN !== undefined) {
-      env.CASSIO_LISTEN = env.CASSIO_LISTEN.replace('0.0.0.0', container.ip)
+      env.CASSIO_LISTEN = env.CASSIO_LISTEN.replace('[::]', container.ip)
       env.CASSIO_TOTAL_MEMORY_BYTES = `${spec.resources.limits.memory}B`
     }
     const log = openSync(`${name}.log`, 'a')

@@ -14,7 +14,8 @@ const ATTEMPTS_MAX = 10
 
 /**
  * Listens on every address of a host. `localhost`, for example, may be both 127.0.0.1 and ::1, and
- * a client may try only one of them.
+ * a client may try only one of them. `::` is all addresses of both families, also on a machine that
+ * has only IPv4.
  * @returns at least one server; all of them listen on the same port.
  * @throws Error as `net.Server` does. Then none of them listens.
  */
@@ -28,8 +29,9 @@ export async function listenEverywhere(
     try {
       return await listenOnAll(hosts, port, create)
     } catch (error) {
-      const isTaken = (error as NodeJS.ErrnoException).code === 'EADDRINUSE'
-      if (port !== 0 || !isTaken || attempt === ATTEMPTS_MAX) throw error
+      const { code = '' } = error as NodeJS.ErrnoException
+      if (host === '::' && NOT_HERE.includes(code)) return listenOnAll(['0.0.0.0'], port, create)
+      if (port !== 0 || code !== 'EADDRINUSE' || attempt === ATTEMPTS_MAX) throw error
     }
   }
 }

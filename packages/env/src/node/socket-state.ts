@@ -36,12 +36,17 @@ export function isFlushed(socket: Socket): boolean {
 }
 
 export function localOf(socket: Socket): string {
-  const address = socket.localAddress ?? ''
-  return address.startsWith('::ffff:') ? address.slice(7) : address
+  return unmapped(socket.localAddress ?? '')
 }
 
 export function remoteOf(socket: Socket): string {
-  return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 })
+  const host = unmapped(socket.remoteAddress ?? 'unknown')
+  return formatAddress({ host, port: socket.remotePort ?? 0 })
+}
+
+/** A socket that takes both families shows an IPv4 address as ::ffff:a.b.c.d. */
+function unmapped(address: string): string {
+  return address.startsWith('::ffff:') ? address.slice(7) : address
 }
 
 /**

@@ -36,12 +36,12 @@ class FakeServer extends EventEmitter {
   }
 }
 
-async function listen(machine: Machine, port: number) {
+async function listen(machine: Machine, port: number, host = 'localhost') {
   FakeServer.nextPort = 5_000
   const made: FakeServer[] = []
   const lookup = ((_host: string, _options: object, done: (error: null, found: object[]) => void) =>
     done(null, [{ address: '::1' }, { address: '127.0.0.1' }])) as unknown as Lookup
-  const outcome = await listenEverywhere({ host: 'localhost', port }, lookup, () => {
+  const outcome = await listenEverywhere({ host, port }, lookup, () => {
     const server = new FakeServer(machine)
     made.push(server)
     return server as unknown as Server
@@ -82,5 +82,13 @@ describe('listen everywhere', () => {
     ],
   ])('listen everywhere: %s', async (_what, machine, port, outcome, bound) => {
     expect(await listen(machine, port)).toEqual({ outcome, bound })
+  })
+
+  it.each<[string, Machine, string[]]>([
+    ['with IPv6: one socket for both families', { '::': [], '0.0.0.0': [] }, [':: 9000']],
+    ['without IPv6: all addresses of IPv4', { '0.0.0.0': [] }, ['0.0.0.0 9000']],
+    ['the port is taken: IPv4 alone will not do', { '::': [9_000], '0.0.0.0': [] }, []],
+  ])('listen everywhere: on ::, %s', async (_what, machine, bound) => {
+    expect((await listen(machine, 9_000, '::')).bound).toEqual(bound)
   })
 })
