@@ -20,6 +20,9 @@ export interface HttpClientRequest {
   readonly bytesMax: number
   /** The authorities to trust instead of the system's, in PEM. */
   readonly ca?: string | undefined
+  /** The certificate that the client shows, and its private key, in PEM. */
+  readonly cert?: string | undefined
+  readonly key?: string | undefined
   readonly signal?: AbortSignal | undefined
 }
 

@@ -431,7 +431,7 @@ export {
   writeUint48,
 } from './common/bytes'
 export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex, sha256Of } from './common/checksum'
-export { deflateBlock, inflateBlock } from './common/compression'
+export { deflateBlock, gzipBlock, inflateBlock } from './common/compression'
 export { type DurationUnit, formatDuration, parseDuration, UNIT_MS } from './common/duration'
 export {
   CassioError,
@@ -587,4 +587,5 @@ export {
   parseTraceparent,
   REQUEST_TRACES_MAX,
   type TraceContext,
+  withTracestate,
 } from './wire/trace-context'

@@ -38,7 +38,41 @@ describe("node: OpenTelemetry's variables", () => {
     expect(options?.resource).toEqual({ 'service.name': 'db', zone: 'x,y' })
   })
 
+  test('certificates, compression and the timeout: become options', () => {
+    const { options, warnings } = read({
+      EXPORTER_OTLP_ENDPOINT: 'https://collector.invalid',
+      EXPORTER_OTLP_CERTIFICATE: 'other.crt',
+      EXPORTER_OTLP_TRACES_CERTIFICATE: 'ca.crt',
+      EXPORTER_OTLP_CLIENT_CERTIFICATE: 'node.crt',
+      EXPORTER_OTLP_CLIENT_KEY: 'node.key',
+      EXPORTER_OTLP_COMPRESSION: 'GZIP',
+      EXPORTER_OTLP_TIMEOUT: '2500',
+      EXPORTER_OTLP_METRICS_TIMEOUT: '1',
+    })
+    const files = { caFile: 'ca.crt', certFile: 'node.crt', keyFile: 'node.key' }
+    expect(options).toMatchObject({ ...files, compression: 'gzip', timeoutMs: 2_500 })
+    expect(warnings).toEqual([])
+  })
+
   test.each([
+    ['EXPORTER_OTLP_PROTOCOL', 'none of http/json'],
+    ['EXPORTER_OTLP_TRACES_COMPRESSION', 'none of gzip, none'],
+    ['EXPORTER_OTLP_TIMEOUT', 'not a number'],
+    ['EXPORTER_OTLP_CLIENT_KEY', 'https://'],
+    ['SDK_DISABLED', 'none of true, false'],
+    ['EXPORTER_OTLP_HEADER', 'no such setting'],
+    ['TRACES_SAMPLER', 'no such setting'],
+    ['BSP_SCHEDULE_DELAY', 'no such setting'],
+  ])('%s cannot be used: traces as without it, and a warning', (name, reason) => {
+    const { options, warnings } = read({ ...BASE, [name]: 'hush' })
+    expect(options).toEqual(read(BASE).options)
+    expect(warnings).toEqual([expect.stringMatching(`^OTEL_${name} is ignored: .*${reason}`)])
+    expect(warnings[0]).not.toContain('hush')
+  })
+
+  test.each([
+    [{ ...BASE, TRACES_EXPORTER: 'hush' }, /lacks otlp/],
+    [{ EXPORTER_OTLP_ENDPOINT: 'https://a.invalid', EXPORTER_OTLP_CLIENT_KEY: 'hush' }, /both/],
     [{ ...BASE, EXPORTER_OTLP_PROTOCOL: 'grpc' }, /no gRPC/],
     [{ ...BASE, EXPORTER_OTLP_HEADERS: 'Bearer hush' }, /HEADERS is not a list/],
     [{ ...BASE, EXPORTER_OTLP_HEADERS: 'a=hush%' }, /HEADERS is not a list/],

@@ -106,6 +106,8 @@ export class NodeConnection implements NodeHealth {
   knowsDatacenters = false
   /** Whether the node knows TRACE. An earlier one would close the connection. */
   takesTraces = false
+  /** Whether the node reads a `tracestate` in TRACE. */
+  takesTraceStates = false
   /** How many requests are enqueued or sent, and not answered. */
   inFlight = 0
   /** The size of these requests. */
@@ -453,6 +455,7 @@ export class NodeConnection implements NodeHealth {
     this.knowsCount = welcome.knowsCount === true
     this.knowsDatacenters = announcedLevel(welcome) >= FeatureLevel.datacenters
     this.takesTraces = announcedLevel(welcome) >= FeatureLevel.traces
+    this.takesTraceStates = announcedLevel(welcome) >= FeatureLevel.traceStates
     // Cluster maps and scan pages may be larger than the node's largest value, so the format's own
     // limit applies.
     this.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES

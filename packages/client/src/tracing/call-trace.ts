@@ -8,6 +8,7 @@ import {
   parseAddress,
   parseTraceparent,
   type TraceContext,
+  withTracestate,
 } from '@cassiopeia/protocol'
 import type { Attempt } from '../dispatch/operation'
 import type { ClientSpan, ClientTracer } from './tracer'
@@ -34,10 +35,10 @@ export class CallTrace {
     const attributes = { 'db.system.name': 'cassiopeia', 'db.operation.name': name }
     try {
       this.span = tracer.startSpan(name, { kind: KIND_CLIENT, attributes })
-      const { traceId, spanId, traceFlags } = this.span.spanContext()
+      const { traceId, spanId, traceFlags, traceState } = this.span.spanContext()
       // Without an SDK, the API's tracer returns ids that are all zeros.
-      if (traceFlags & 1)
-        this.context = parseTraceparent(`00-${traceId}-${spanId}-01`.toLowerCase())
+      const parent = traceFlags & 1 && parseTraceparent(`00-${traceId}-${spanId}-01`.toLowerCase())
+      if (parent) this.context = withTracestate(parent, traceState?.serialize())
     } catch {}
   }
 
@@ -50,8 +51,9 @@ export class CallTrace {
     if (this.context === undefined) return
     this.requests += 1
     this.last = attempt
-    if (!attempt.connection.takesTraces) return
-    writer.write(MessageType.TRACE, encodeTrace(attempt.id, this.context))
+    const { takesTraces, takesTraceStates } = attempt.connection
+    if (!takesTraces) return
+    writer.write(MessageType.TRACE, encodeTrace(attempt.id, this.context, takesTraceStates))
   }
 
   /**

@@ -13,7 +13,12 @@ export interface ClientTracer {
 /** The part of OpenTelemetry's `Span` that a client uses. */
 export interface ClientSpan {
   /** The ids that nodes get, if `traceFlags` says that the trace is sampled. */
-  spanContext(): { traceId: string; spanId: string; traceFlags: number }
+  spanContext(): {
+    traceId: string
+    spanId: string
+    traceFlags: number
+    traceState?: { serialize(): string } | undefined
+  }
   /** Sets an attribute. */
   setAttribute(name: string, value: string | number): unknown
   /** Marks the call as failed. */

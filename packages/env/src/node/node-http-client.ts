@@ -27,13 +27,20 @@ type Module = Pick<typeof import('node:http'), 'Agent' | 'request'>
 function exchange(
   module: Module,
   agent: Agent,
-  { method, url, headers, body, timeoutMs, bytesMax, ca, signal }: HttpClientRequest,
+  { method, url, headers, body, timeoutMs, bytesMax, ca, cert, key, signal }: HttpClientRequest,
   resolve: (response: HttpClientResponse) => void,
   reject: (error: unknown) => void,
 ): void {
   const target = url.replace(/^[^/]*\/\/[^/?]*/, '')
   const path = target.startsWith('/') ? target : `/${target}`
-  const outgoing = module.request(url, { method, path, headers, agent, ...(ca ? { ca } : {}) })
+  const outgoing = module.request(url, {
+    method,
+    path,
+    headers,
+    agent,
+    ...(ca ? { ca } : {}),
+    ...(cert ? { cert, key } : {}),
+  })
   const end = (): void => {
     clearTimeout(timer)
     signal?.removeEventListener('abort', abort)

@@ -1,4 +1,4 @@
-import { deflateRawSync, inflateRawSync } from 'node:zlib'
+import { deflateRawSync, gzipSync, inflateRawSync } from 'node:zlib'
 
 /**
  * At level 1 a block of 4 KiB takes some 50 µs to compress and 15 µs to decompress. Level 6 takes a
@@ -12,6 +12,11 @@ const CHUNK_BYTES_MIN = 64
 export function deflateBlock(bytes: Uint8Array): Buffer {
   // The chunk is only as large as the block. By default zlib allocates 16 KiB for the smallest one.
   return deflateRawSync(bytes, { level: LEVEL, chunkSize: Math.max(bytes.length, CHUNK_BYTES_MIN) })
+}
+
+/** Compresses bytes as gzip (RFC 1952), with the speed of `deflateBlock`. */
+export function gzipBlock(bytes: Uint8Array): Buffer {
+  return gzipSync(bytes, { level: LEVEL })
 }
 
 /**

@@ -6,9 +6,14 @@ export interface TraceContext {
   readonly traceId: string
   /** 16 digits, not all 0. */
   readonly spanId: string
+  /** The `tracestate`, in which vendors keep their own data about the trace. Often absent. */
+  readonly state?: string | undefined
 }
 
-/** TRACE: u32 id of the request that follows, then a `traceparent` in ASCII. */
+/**
+ * TRACE: u32 id of the request that follows, then a `traceparent` in ASCII. A tab and a `tracestate`
+ * may follow.
+ */
 const PARENT_AT = 4
 /** Later versions of `traceparent` may be longer than today's 55 characters, up to this. */
 const PARENT_LENGTH_MAX = 512
@@ -18,6 +23,13 @@ export const REQUEST_TRACES_MAX = 8
 const PARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-[\x21-\x7e]*)?$/
 const ZEROS = /^0+$/
 const SAMPLED = 1
+
+/** The length of a `tracestate` that W3C asks everyone to pass on. */
+const STATE_LENGTH_MAX = 512
+const STATE_MEMBERS_MAX = 32
+/** Longer members are the first to go from a `tracestate` that is too long. */
+const LARGE_MEMBER = 128
+const STATE_MEMBER = /^[a-z\d][a-z\d_*/@-]{0,255}=[ -+\--<>-~]{1,256}$/
 
 /**
  * Reads a `traceparent`.
@@ -33,9 +45,32 @@ export function parseTraceparent(text: string): TraceContext | undefined {
   return (Number.parseInt(flags, 16) & SAMPLED) === 0 ? undefined : { traceId, spanId }
 }
 
-/** The body of a TRACE. */
-export function encodeTrace(id: number, { traceId, spanId }: TraceContext): Buffer {
-  const body = Buffer.from(`${' '.repeat(PARENT_AT)}00-${traceId}-${spanId}-01`, 'latin1')
+/**
+ * Adds a `tracestate` to a context, unless it is invalid. A long one loses whole members.
+ * @see https://www.w3.org/TR/trace-context/#tracestate-header
+ */
+export function withTracestate(context: TraceContext, text = ''): TraceContext {
+  const members = text
+    .split(',')
+    .map((member) => member.trim())
+    .filter(Boolean)
+  const isValid = members.length <= STATE_MEMBERS_MAX && members.every((m) => STATE_MEMBER.test(m))
+  if (!isValid || members.length === 0) return context
+  while (members.join().length > STATE_LENGTH_MAX) {
+    // If no member is large, the index is -1, and the last one goes.
+    members.splice(members.map(({ length }) => length > LARGE_MEMBER).lastIndexOf(true), 1)
+  }
+  return members.length === 0 ? context : { ...context, state: members.join() }
+}
+
+/**
+ * The body of a TRACE.
+ * @param takesState Whether the receiver reads a `tracestate`. Earlier nodes would drop the trace.
+ */
+export function encodeTrace(id: number, context: TraceContext, takesState = false): Buffer {
+  const { traceId, spanId, state } = context
+  const rest = takesState && state !== undefined ? `\t${state}` : ''
+  const body = Buffer.from(`${' '.repeat(PARENT_AT)}00-${traceId}-${spanId}-01${rest}`, 'latin1')
   writeUint32(body, 0, id)
   return body
 }
@@ -47,7 +82,8 @@ export function decodeTrace(
   to: number,
 ): { readonly id: number; readonly parent: TraceContext } | undefined {
   const length = to - from - PARENT_AT
-  if (length <= 0 || length > PARENT_LENGTH_MAX) return undefined
-  const parent = parseTraceparent(buffer.toString('latin1', from + PARENT_AT, to))
-  return parent && { id: readUint32(buffer, from), parent }
+  if (length <= 0 || length > PARENT_LENGTH_MAX + 1 + STATE_LENGTH_MAX) return undefined
+  const [text, state] = buffer.toString('latin1', from + PARENT_AT, to).split('\t')
+  const parent = parseTraceparent(text!)
+  return parent && { id: readUint32(buffer, from), parent: withTracestate(parent, state) }
 }

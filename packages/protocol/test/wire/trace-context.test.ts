@@ -7,6 +7,7 @@ import {
   MessageType,
   parseTraceparent,
   type TraceContext,
+  withTracestate,
 } from '../../src'
 import { check, SeededRandom } from '../support'
 
@@ -50,6 +51,32 @@ describe('trace context', () => {
     [`00-${IDS.traceId}-${'0'.repeat(16)}-01`, undefined],
   ])('traceparent %s: %j', (text, context) => {
     expect(parseTraceparent(text)).toEqual(context)
+  })
+
+  const long = (key: string, length: number) => `${key}=${'x'.repeat(length)}`
+  test.each([
+    ['spaces and empty members', ' ot=th:8 ,,\t1@a=b c', 'ot=th:8,1@a=b c'],
+    ['an invalid member', 'a=1,B=2', undefined],
+    ['33 members', Array.from({ length: 33 }, (_, i) => `k${i}=1`).join(), undefined],
+    ['too long', [long('a', 256), long('b', 256), 'c=1'].join(), `${long('a', 256)},c=1`],
+  ])('tracestate with %s', (_, text, state) => {
+    expect(withTracestate(IDS, text).state).toBe(state)
+  })
+
+  test(`seed ${seed}: damaged tracestates: whole members in their order, which TRACE keeps`, () => {
+    const random = new SeededRandom(seed)
+    for (let i = 0; i < amount(500); i += 1) {
+      const member = (_: unknown, at: number) => long(`k${at}`, 1 + random.below(160))
+      const text = damaged(random, Array.from({ length: random.below(9) }, member).join())
+      const context = withTracestate(IDS, text)
+      const kept = context.state?.split(',') ?? []
+      const given = text.split(',').map((each) => each.trim())
+      expect(given.filter((each) => kept.includes(each))).toEqual(kept)
+      expect(context.state ?? '').toMatch(/^[ -~]{0,512}$/)
+      const body = encodeTrace(7, context, true)
+      expect(decodeTrace(body, 0, body.length)).toEqual({ id: 7, parent: context })
+      expect(encodeTrace(7, context)).toEqual(encodeTrace(7, IDS))
+    }
   })
 
   test('TRACE: its bytes', () => {

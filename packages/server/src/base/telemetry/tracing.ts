@@ -66,7 +66,12 @@ export interface LinkTraces {
 
 export interface Tracing {
   /** Begins the span of an HTTP request. @returns undefined unless `traceparent` is sampled. */
-  request(name: string, traceparent: string, attributes: SpanAttributes): Span | undefined
+  request(
+    name: string,
+    traceparent: string,
+    tracestate: string | undefined,
+    attributes: SpanAttributes,
+  ): Span | undefined
   /** Reads the monotonic clock, without the effects of `LoopTime.refresh`. */
   nowMs(): number
   /** The span that an object carries, or its nearest ancestor that has not ended. */

@@ -178,7 +178,8 @@ function trace(exchange: Exchange, { path }: Route, tracing: Tracing): void {
   if (traceparent === undefined) return
   const { method = '' } = exchange.request
   const attributes = { 'http.request.method': method, 'http.route': path }
-  const span = tracing.request(`${method} ${path}`, traceparent, attributes)
+  const tracestate = exchange.header('tracestate')
+  const span = tracing.request(`${method} ${path}`, traceparent, tracestate, attributes)
   if (span === undefined) return
   exchange.span = span
   exchange.whenOver(() => {

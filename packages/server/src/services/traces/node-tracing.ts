@@ -8,7 +8,7 @@ import {
   parseAddress,
   parseTraceparent,
   REQUEST_TRACES_MAX,
-  wrongOptions,
+  withTracestate,
 } from '@cassiopeia/protocol'
 import type { Counters } from '../../base/common/counters'
 import type { TraceOptions } from '../../base/common/trace-options'
@@ -23,6 +23,7 @@ import type {
 import type { Link, LinkOwner } from '../../base/transport/link'
 import type { Coordination } from '../../replication/coordinator/coordination'
 import { CALLS_MAX } from '../../replication/paxos/compat/served-batches'
+import { Collector } from './collector'
 import { OpenRequests, replicaId } from './open-requests'
 import { type NodeSpan, SpanKind, SpanSource } from './span'
 import { SpanExporter } from './span-exporter'
@@ -34,7 +35,8 @@ import { keysIn, TRACED_REQUESTS, TracedLink } from './traced-link'
  * - `traced-link` begins the spans of requests that arrive, and this class those of requests to
  *   other nodes. `open-requests` ends both kinds when their answers pass.
  * - `span` has the spans, and limits how many begin.
- * - `span-exporter` sends them, in the form of `otlp-json`.
+ * - `span-exporter` decides when they are sent, in the form of `otlp-json`. `collector` sends them,
+ *   and `otlp-answer` reads its answers.
  *
  * A node begins no trace itself: its callers decide which requests are sampled.
  */
@@ -45,14 +47,14 @@ export class NodeTracing implements Tracing {
   private readonly source: SpanSource
   private readonly open: OpenRequests
 
-  /** @throws CassioError CASSIO_CONFIG if the ports cannot send HTTP requests. */
+  /** @throws CassioError as `Collector` does. */
   constructor(
     options: TraceOptions,
     node: { readonly nodeId: string; readonly address: string },
     ports: Ports,
     counters: Counters,
   ) {
-    if (ports.http === undefined) throw wrongOptions('node', ['traces needs ports with http'])
+    const collector = new Collector(options, ports)
     const resource = {
       'service.name': 'cassiopeia',
       'service.version': VERSION,
@@ -60,7 +62,7 @@ export class NodeTracing implements Tracing {
       'cassiopeia.node.address': node.address,
       ...options.resource,
     }
-    this.exporter = new SpanExporter(options, resource, ports.http, ports, counters)
+    this.exporter = new SpanExporter(collector, resource, ports, counters)
     this.source = new SpanSource(ports.clock, ports.random, this.exporter)
     this.open = new OpenRequests(ports.clock, ports.timers, (count) => {
       this.exporter.onDropped(count)
@@ -75,9 +77,14 @@ export class NodeTracing implements Tracing {
     return traced
   }
 
-  request(name: string, traceparent: string, attributes: SpanAttributes): Span | undefined {
+  request(
+    name: string,
+    traceparent: string,
+    tracestate: string | undefined,
+    attributes: SpanAttributes,
+  ): Span | undefined {
     const parent = parseTraceparent(traceparent)
-    const span = parent && this.source.request(name, parent)
+    const span = parent && this.source.request(name, withTracestate(parent, tracestate))
     if (span !== undefined) Object.assign(span.attributes, attributes)
     return span
   }
@@ -180,8 +187,9 @@ export class NodeTracing implements Tracing {
     deadlineMs: number,
   ): void {
     if (!this.open.add(peer, id, [span], deadlineMs)) return
-    if (featureLevelOf(this.coordination?.view?.map) < FeatureLevel.traces) return
-    peer.link!.send(MessageType.TRACE, encodeTrace(wireId, span))
+    const level = featureLevelOf(this.coordination?.view?.map)
+    if (level < FeatureLevel.traces) return
+    peer.link!.send(MessageType.TRACE, encodeTrace(wireId, span, level >= FeatureLevel.traceStates))
   }
 }
 

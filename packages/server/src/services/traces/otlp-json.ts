@@ -14,28 +14,19 @@ export function encodeSpans(resource: SpanAttributes, spans: readonly NodeSpan[]
   return Buffer.from(JSON.stringify({ resourceSpans }))
 }
 
-/** Returns how many spans a collector has rejected, by the body of its answer to an export. */
-export function rejectedIn(body: Buffer): number {
-  try {
-    const count = Number(JSON.parse(body.toString()).partialSuccess.rejectedSpans)
-    return Number.isSafeInteger(count) && count > 0 ? count : 0
-  } catch {
-    return 0
-  }
-}
-
 function jsonOf(span: NodeSpan): object {
   const { traceId, spanId, name, kind, attributes, link } = span
   return {
     traceId,
     spanId,
+    traceState: span.state,
     parentSpanId: span.parent.spanId,
     name,
     kind,
     startTimeUnixNano: nanoseconds(span.offsetMs + span.beganMs),
     endTimeUnixNano: nanoseconds(span.offsetMs + span.endedMs!),
     attributes: listOf(attributes),
-    links: link && [{ traceId: link.traceId, spanId: link.spanId }],
+    links: link && [{ traceId: link.traceId, spanId: link.spanId, traceState: link.state }],
     status: 'error.type' in attributes ? { code: STATUS_ERROR } : undefined,
   }
 }

@@ -1,64 +1,48 @@
-import {
-  backoffMs,
-  type HttpClient,
-  type Ports,
-  RepeatedLines,
-  type Timer,
-  within,
-} from '@cassiopeia/env'
+import { jitteredBackoffMs, type Ports, RepeatedLines, type Timer, within } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 import type { Counters } from '../../base/common/counters'
-import type { TraceOptions } from '../../base/common/trace-options'
 import type { SpanAttributes } from '../../base/telemetry/tracing'
-import { encodeSpans, rejectedIn } from './otlp-json'
+import type { Collector, ExportFailure } from './collector'
+import type { PartialSuccess } from './otlp-answer'
+import { encodeSpans } from './otlp-json'
 import { type NodeSpan, SPANS_PER_SECOND_MAX, type SpanSink } from './span'
 
 /** The time between the beginnings of two exports. */
 const INTERVAL_MS = 1_000
 /** The most spans that wait, including those being sent. Later ones are dropped. */
 export const QUEUED_SPANS_MAX = 4_000
-/** OpenTelemetry's default for one export. */
-const EXPORT_TIMEOUT_MS = 10_000
 /** A batch is dropped after this many failed exports. The pauses between them double. */
 const ATTEMPTS_MAX = 5
 const PAUSE_MS_MAX = 30_000
 /** A node that stops waits this long for its collector. */
 const FLUSH_MS_MAX = 1_000
-const ANSWER_BYTES_MAX = 64 * 1024
-/** The statuses after which OTLP allows another attempt. */
-const RETRYABLE: ReadonlySet<number> = new Set([429, 502, 503, 504])
 
 /**
  * Sends ended spans to a collector: one request at a time, and at most one a second. No request of
- * a client ever waits for it. The log names only the collector's origin and a status or code,
- * because headers, path and query may hold secrets, and answers may repeat them.
+ * a client ever waits for it.
  */
 export class SpanExporter implements SpanSink {
   private readonly queue: NodeSpan[] = []
-  private readonly url: URL
-  private readonly headers: Readonly<Record<string, string>>
   private readonly lines: RepeatedLines
   private readonly aborter = new AbortController()
   private timer: Timer | undefined
   private sending: Promise<void> | undefined
   /** How often the oldest spans have failed. */
   private attempts = 0
-  /** Exports that have failed since the last success. */
-  private failures = 0
+  /** When the pause after the last failure ends, by the monotonic clock. */
+  private pauseEndMs = 0
+  /** When the part of it ends that the collector has asked for. Even a node that stops keeps it. */
+  private askedEndMs = 0
   private closing: Promise<void> | undefined
 
   constructor(
-    { endpoint, headers = {} }: TraceOptions,
+    private readonly collector: Collector,
     private readonly resource: SpanAttributes,
-    private readonly http: HttpClient,
-    private readonly ports: Pick<Ports, 'clock' | 'timers' | 'logger'>,
+    private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'logger'>,
     private readonly counters: Pick<Counters, 'spansExported' | 'spansDropped'>,
   ) {
-    this.url = new URL(endpoint)
-    const given = Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value])
-    this.headers = { ...Object.fromEntries(given), 'content-type': 'application/json' }
     this.lines = new RepeatedLines(ports.logger, ports.timers)
-    ports.logger.info('traces are exported', { collector: this.url.origin })
+    ports.logger.info('traces are exported', { collector: collector.origin })
   }
 
   add(span: NodeSpan): void {
@@ -84,9 +68,9 @@ export class SpanExporter implements SpanSink {
     this.timer?.cancel()
     const sendAll = async () => {
       await this.sending
-      this.failures = 0
-      while (this.queue.length > 0 && this.failures === 0 && !this.aborter.signal.aborted) {
-        await this.sendBatch()
+      let maySend = this.ports.clock.monotonicMs() >= this.askedEndMs
+      while (maySend && this.queue.length > 0 && !this.aborter.signal.aborted) {
+        maySend = await this.sendBatch()
       }
     }
     await within(this.ports.timers, FLUSH_MS_MAX, sendAll())
@@ -95,8 +79,11 @@ export class SpanExporter implements SpanSink {
     this.lines.close()
   }
 
+  /** Sets the timer for the next export, which also waits for the end of a pause. */
   private sendAfter(delayMs: number): void {
-    this.timer ??= this.ports.timers.after(delayMs, () => {
+    if (this.timer !== undefined) return
+    const { clock, timers } = this.ports
+    this.timer = timers.after(Math.max(delayMs, this.pauseEndMs - clock.monotonicMs()), () => {
       this.timer = undefined
       this.sending = this.sendInTurn()
     })
@@ -105,50 +92,44 @@ export class SpanExporter implements SpanSink {
   private async sendInTurn(): Promise<void> {
     const { clock } = this.ports
     const beganMs = clock.monotonicMs()
-    const pauseMs = await this.sendBatch()
+    await this.sendBatch()
     this.sending = undefined
     if (this.queue.length === 0 || this.closing !== undefined) return
-    this.sendAfter(Math.max(pauseMs, beganMs + INTERVAL_MS - clock.monotonicMs()))
+    this.sendAfter(Math.max(0, beganMs + INTERVAL_MS - clock.monotonicMs()))
   }
 
-  /** Exports the oldest spans. Never rejects. @returns how long the next export must wait. */
-  private async sendBatch(): Promise<number> {
+  /** Exports the oldest spans. Never rejects. @returns false if the export has failed. */
+  private async sendBatch(): Promise<boolean> {
     invariant(this.queue.length <= QUEUED_SPANS_MAX, 'the spans that wait are bounded')
     const batch = this.queue.slice(0, SPANS_PER_SECOND_MAX)
     const { signal } = this.aborter
-    try {
-      const { status, headers, body } = await this.http.request({
-        method: 'POST',
-        url: this.url.href,
-        headers: this.headers,
-        body: encodeSpans(this.resource, batch),
-        timeoutMs: EXPORT_TIMEOUT_MS,
-        bytesMax: ANSWER_BYTES_MAX,
-        signal,
-      })
-      if (signal.aborted) return 0
-      if (status < 200 || status > 299) {
-        const askedMs = Math.min(PAUSE_MS_MAX, Number(headers['retry-after']) * 1_000 || 0)
-        return Math.max(askedMs, this.onFailed(batch, `status ${status}`, RETRYABLE.has(status)))
-      }
-      this.failures = 0
-      this.remove(batch, Math.min(batch.length, rejectedIn(body)))
-      return 0
-    } catch (error) {
-      if (signal.aborted) return 0
-      const { code = 'no answer' } = error as { code?: unknown }
-      return this.onFailed(batch, String(code), code !== 'EMSGSIZE')
-    }
+    const outcome = await this.collector.export(encodeSpans(this.resource, batch), signal)
+    if (signal.aborted) return false
+    if ('reason' in outcome) this.onFailed(batch, outcome)
+    else this.onAccepted(batch, outcome)
+    return !('reason' in outcome)
   }
 
-  /** @returns the pause before the next export. */
-  private onFailed(batch: readonly NodeSpan[], reason: string, isRetryable: boolean): number {
-    this.lines.warn('traces cannot be exported', { collector: this.url.origin, reason })
-    const pauseMs = backoffMs(this.attempts, INTERVAL_MS, PAUSE_MS_MAX)
-    this.failures += 1
+  /** OTLP forbids sending rejected spans again. */
+  private onAccepted(batch: readonly NodeSpan[], { rejected, message }: PartialSuccess): void {
+    const spans = Math.min(batch.length, rejected)
+    const fields = { collector: this.collector.origin, ...(message && { reason: message }) }
+    if (spans > 0) this.lines.warn('the collector has rejected spans', { ...fields, spans })
+    else if (message !== '') this.lines.warn('the collector warns about spans', fields)
+    this.remove(batch, spans)
+  }
+
+  private onFailed(batch: readonly NodeSpan[], failure: ExportFailure): void {
+    const { reason, isRetryable, askedMs } = failure
+    const { clock, random } = this.ports
+    this.lines.warn('traces cannot be exported', { collector: this.collector.origin, reason })
     this.attempts += 1
+    // Nodes that have failed together must not come back together, also after the same Retry-After.
+    const unit = random.unit()
+    const ownMs = jitteredBackoffMs(this.attempts, INTERVAL_MS, PAUSE_MS_MAX, unit)
+    this.askedEndMs = clock.monotonicMs() + askedMs
+    this.pauseEndMs = clock.monotonicMs() + Math.max(ownMs, askedMs + unit * INTERVAL_MS)
     if (!isRetryable || this.attempts === ATTEMPTS_MAX) this.remove(batch, batch.length)
-    return pauseMs
   }
 
   private remove({ length }: readonly NodeSpan[], dropped: number): void {

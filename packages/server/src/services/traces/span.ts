@@ -83,6 +83,7 @@ export class SpanSource {
 
 export class NodeSpan implements Span {
   readonly traceId: string
+  readonly state: string | undefined
   readonly attributes: Record<string, string | number> = {}
   /** By the monotonic clock. */
   beganMs: number
@@ -100,6 +101,7 @@ export class NodeSpan implements Span {
     readonly offsetMs: number,
   ) {
     this.traceId = parent.traceId
+    this.state = parent.state
     this.beganMs = source.clock.monotonicMs()
   }
 

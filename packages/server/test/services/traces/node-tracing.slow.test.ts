@@ -141,6 +141,27 @@ describe('traces: the tree of spans', () => {
       }
     }))
 
+  test.each([
+    [6, 'ot=th:8,a=b'],
+    [5, undefined],
+  ])('feature level %i: the spans of replicas have the tracestate %s', (featureLevelMax, state) =>
+    withTraces(
+      { node: { featureLevelMax } },
+      async ({ cluster, client, tracer, collector, traced }) => {
+        tracer.state = 'ot=th:8, a=b'
+        const headers = { traceparent: TRACEPARENT, tracestate: tracer.state }
+        await ask(cluster, 'PUT', '/v1/keys/a', { headers, body: '1' })
+        await traced(() => client.set('b', 1))
+        const statesOf = (name: string) =>
+          collector.spans.filter((span) => span.name === name).map((span) => span.traceState)
+        expect(statesOf('PUT /v1/keys/{key...}')).toEqual(['ot=th:8,a=b'])
+        expect(statesOf('put')).toEqual([state])
+        // Only the HTTP request's own node needs no level.
+        expect(statesOf('commit').sort()).toEqual(['ot=th:8,a=b', ...Array(5).fill(state)])
+      },
+    ),
+  )
+
   test('calls that share a request or a round: each has it in its own trace', () =>
     withTraces({}, async ({ client, tracer, collector, traced }) => {
       const add = (n = 0) => n + 1

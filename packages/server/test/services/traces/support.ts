@@ -1,3 +1,4 @@
+import { gunzipSync } from 'node:zlib'
 import type { ClientSpan, ClientTracer } from '@cassiopeia/client'
 import type { HttpClientRequest, HttpClientResponse } from '@cassiopeia/env'
 import type { SimulatedCluster } from '../../../src'
@@ -10,6 +11,7 @@ export const ACCEPTED: HttpClientResponse = { status: 200, headers: {}, body: Bu
 export interface Recorded {
   readonly traceId: string
   readonly spanId: string
+  readonly traceState?: string
   readonly parentSpanId?: string | undefined
   readonly name: string
   /** 'sdk', or the address of a node. */
@@ -25,13 +27,18 @@ export interface Recorded {
 export class TestTracer implements ClientTracer {
   readonly ended: Recorded[] = []
   isSampled = true
+  state = ''
   private count = 0
 
   startSpan(name: string, { attributes }: Parameters<ClientTracer['startSpan']>[1]): ClientSpan {
     this.count += 1
     const spanId = this.count.toString(16).padStart(16, '0')
     const span: Recorded = { traceId: spanId + spanId, spanId, name, from: 'sdk', attributes }
-    const context = { ...span, traceFlags: Number(this.isSampled) }
+    const context = {
+      ...span,
+      traceFlags: Number(this.isSampled),
+      traceState: { serialize: () => this.state },
+    }
     return {
       spanContext: () => context,
       setAttribute: (key, value) => Object.assign(attributes, { [key]: value }),
@@ -64,11 +71,13 @@ export class TestCollector {
   readonly spans: Recorded[] = []
   answer: () => HttpClientResponse | Promise<HttpClientResponse> = () => ACCEPTED
 
-  constructor({ simulation }: SimulatedCluster) {
-    simulation.http.serve(COLLECTOR, async (request, { wallMs }) => {
+  constructor({ simulation }: SimulatedCluster, origin = COLLECTOR) {
+    simulation.http.serve(origin, async (request, { wallMs }) => {
       this.requests.push({ ...request, atMs: wallMs() })
       const answer = await this.answer()
-      if (answer.status === 200) this.spans.push(...spansIn(request.body!))
+      const isPacked = request.headers!['content-encoding'] === 'gzip'
+      const body = isPacked ? gunzipSync(request.body!) : request.body!
+      if (answer.status === 200) this.spans.push(...spansIn(body))
       return answer
     })
   }
