@@ -256,7 +256,7 @@ is_ready() {
   exec 3<>"/dev/tcp/$(host_of "$address")/${address##*:}" || return 1
   printf 'GET /ready HTTP/1.0\r\n\r\n' >&3
   read -r _ code _ <&3
-  rest="$(cat <&3)"
+  read -r -t 2 -d '' rest <&3 || true
   exec 3>&-
   if [[ $rest == *'former member'* ]]; then replaces=true; fi
   [[ $code == 200 || $replaces == true ]]
