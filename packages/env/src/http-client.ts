@@ -2,8 +2,9 @@
 export interface HttpClient {
   /**
    * Resolves with the complete response, whatever its status. Rejects with an error that has a
-   * `code`: 'ETIMEDOUT', 'EMSGSIZE' if the body exceeds `bytesMax`, or that of the socket or TLS.
-   * An aborted request rejects with the signal's reason.
+   * `code`: 'ETIMEDOUT', 'EMSGSIZE' if the body exceeds `bytesMax`, 'EPROXYREFUSED' or
+   * 'EPROXYFAILED' if a proxy opens no tunnel, or that of the socket or TLS. An aborted request
+   * rejects with the signal's reason.
    */
   request(request: HttpClientRequest): Promise<HttpClientResponse>
 }
@@ -14,8 +15,17 @@ export interface HttpClientRequest {
   readonly url: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: Buffer | undefined
-  /** How long the exchange may take, from connecting to the last byte. */
+  /** How long the exchange may take, from connecting to the last byte. It may be infinite. */
   readonly timeoutMs: number
+  /**
+   * How long the exchange may go without a byte sent or received. Bytes count as sent when the
+   * system accepts them, which may be some MiB before they arrive. Default: no limit.
+   */
+  readonly stallMs?: number | undefined
+  /** Sends `Expect: 100-continue`, so that the server can refuse before the body is on its way. */
+  readonly expectsContinue?: boolean | undefined
+  /** The address of an HTTP proxy, as `proxyFor` returns it. */
+  readonly proxy?: string | undefined
   /** The largest body of a response. */
   readonly bytesMax: number
   /** The authorities to trust instead of the system's, in PEM. */

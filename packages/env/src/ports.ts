@@ -9,6 +9,7 @@ import type { Random } from './random'
 import type { Timers } from './timers'
 import type { Tuning } from './tuning'
 import type { Usage } from './usage'
+import type { UserFiles } from './user-files'
 import type { Workers } from './workers'
 
 /** Everything outside its own memory that a node or client may use. */
@@ -26,6 +27,8 @@ export interface Ports {
   readonly variables?: Readonly<Record<string, string | undefined>>
   /** Finds credentials for S3 where the environment variables have none. */
   readonly awsCredentials?: AwsCredentialChain
+  /** Reads AWS's profiles and authorities. */
+  readonly userFiles?: UserFiles
   /** Hashes a password off the event loop. If this is absent, hashing blocks the event loop. */
   readonly scrypt?: (
     password: Buffer,

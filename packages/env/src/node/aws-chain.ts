@@ -1,11 +1,39 @@
 import type { AwsCredentialChain } from '../aws-credentials'
-import { loadAwsLibrary } from './aws-library'
+import type { HttpClient } from '../http-client'
+import { type AwsRequest, loadAwsLibrary } from './aws-library'
+import { namesProxy, proxyFor } from './proxy-variables'
+
+const REQUEST_MS = 20_000
+/** An answer has one set of credentials, which takes a few KiB. */
+const ANSWER_BYTES_MAX = 1024 * 1024
 
 /** The library has some 400 KiB, so it is loaded by the first call. */
-export function nodeAwsChain(): AwsCredentialChain {
+export function nodeAwsChain(http: HttpClient): AwsCredentialChain {
   let chain: AwsCredentialChain | undefined
+  const requestHandler = { handle: (request: AwsRequest) => send(http, request) }
   return async (options) => {
-    chain ??= loadAwsLibrary().defaultProvider()
+    chain ??= loadAwsLibrary().defaultProvider({
+      // Otherwise the library reads each file only once in the life of the process.
+      ignoreCache: true,
+      // The library knows no proxies. It asks the agents of containers and machines directly.
+      ...(namesProxy(process.env) && { parentClientConfig: { requestHandler } }),
+    })
     return chain(options)
   }
+}
+
+async function send(http: HttpClient, request: AwsRequest): Promise<{ response: object }> {
+  const { method, protocol, hostname, port, path, query = {}, headers, body } = request
+  const url = new URL(`${protocol}//${hostname}${port ? `:${port}` : ''}${path}`)
+  url.search = `${new URLSearchParams(query)}`
+  const { status, ...rest } = await http.request({
+    method,
+    url: url.href,
+    headers,
+    body: body === undefined ? undefined : Buffer.from(body),
+    timeoutMs: REQUEST_MS,
+    bytesMax: ANSWER_BYTES_MAX,
+    proxy: proxyFor(url, process.env),
+  })
+  return { response: { statusCode: status, ...rest } }
 }

@@ -1,62 +1,56 @@
 import { setMaxListeners } from 'node:events'
-import type { Agent } from 'node:http'
+import type { ClientRequest } from 'node:http'
 import type { HttpClient, HttpClientRequest, HttpClientResponse } from '../http-client'
+import { HttpRoutes } from './http-routes'
 
-/** Shorter than the 5 s after which many servers close an idle connection. */
-const IDLE_MS = 4_000
+/** A body is written in parts of this size, and each part that is accepted counts as progress. */
+const PART_BYTES = 64 * 1024
+/** A server may ignore `Expect`, so the body follows after this time. curl waits as long. */
+const CONTINUE_MS = 1_000
 
-/** Sends requests with Node's own modules, which are loaded by the first request. */
+/** Sends requests with Node's own modules. */
 export function nodeHttpClient(): HttpClient {
-  const agents = new Map<string, Agent>()
+  const routes = new HttpRoutes()
   return {
     request: (request) =>
       new Promise((resolve, reject) => {
         request.signal?.throwIfAborted()
-        const { protocol } = new URL(request.url)
-        const module: Module = protocol === 'https:' ? require('node:https') : require('node:http')
-        if (!agents.has(protocol)) {
-          agents.set(protocol, new module.Agent({ keepAlive: true, timeout: IDLE_MS }))
-        }
-        exchange(module, agents.get(protocol)!, request, resolve, reject)
+        exchange(routes, request, resolve, reject)
       }),
   }
 }
 
-type Module = Pick<typeof import('node:http'), 'Agent' | 'request'>
-
 function exchange(
-  module: Module,
-  agent: Agent,
-  { method, url, headers, body, timeoutMs, bytesMax, ca, cert, key, signal }: HttpClientRequest,
+  routes: HttpRoutes,
+  request: HttpClientRequest,
   resolve: (response: HttpClientResponse) => void,
   reject: (error: unknown) => void,
 ): void {
-  const target = url.replace(/^[^/]*\/\/[^/?]*/, '')
-  const path = target.startsWith('/') ? target : `/${target}`
-  const outgoing = module.request(url, {
-    method,
-    path,
-    headers,
-    agent,
-    ...(ca ? { ca } : {}),
-    ...(cert ? { cert, key } : {}),
-  })
+  const { timeoutMs, stallMs = Infinity, bytesMax, signal } = request
+  const abandoned = new AbortController()
+  const outgoing = routes.open(request, abandoned.signal)
   const end = (): void => {
     clearTimeout(timer)
+    clearTimeout(stall)
+    stall = undefined
     signal?.removeEventListener('abort', abort)
   }
   const fail = (error: unknown): void => {
     end()
     reject(error)
     outgoing.destroy()
+    abandoned.abort()
   }
   const failWith = (code: string, text: string): void =>
     fail(Object.assign(new Error(text), { code }))
   const abort = (): void => fail(signal!.reason)
-  const timer = setTimeout(
-    () => failWith('ETIMEDOUT', `no complete answer in ${Math.round(timeoutMs)} ms`),
-    timeoutMs,
-  )
+  const limit = (ms: number, text: string) =>
+    ms === Infinity
+      ? undefined
+      : setTimeout(() => failWith('ETIMEDOUT', `${text} in ${Math.round(ms)} ms`), ms)
+  const timer = limit(timeoutMs, 'no complete answer')
+  let stall = limit(stallMs, 'no progress')
+  const onProgress = (): void => void stall?.refresh()
   // All requests of a backup share one signal, and Node warns of a leak above ten listeners.
   if (signal !== undefined) setMaxListeners(Number.POSITIVE_INFINITY, signal)
   signal?.addEventListener('abort', abort)
@@ -64,8 +58,10 @@ function exchange(
   outgoing.on('response', (incoming) => {
     const parts: Buffer[] = []
     let bytes = 0
+    onProgress()
     incoming.on('error', fail)
     incoming.on('data', (part: Buffer) => {
+      onProgress()
       bytes += part.length
       if (bytes > bytesMax) failWith('EMSGSIZE', `the answer has more than ${bytesMax} bytes`)
       else parts.push(part)
@@ -79,7 +75,36 @@ function exchange(
       if (!outgoing.writableFinished) outgoing.destroy()
     })
   })
+  send(outgoing, request, onProgress)
+}
+
+function send(
+  outgoing: ClientRequest,
+  { body, expectsContinue }: HttpClientRequest,
+  onProgress: () => void,
+): void {
+  if (body === undefined) return void outgoing.end()
   // Node would send the body of a DELETE without a length, and so as the next request.
-  if (body !== undefined) outgoing.setHeader('content-length', body.length)
-  outgoing.end(body)
+  outgoing.setHeader('content-length', body.length)
+  const writeFrom = (start: number): void => {
+    const end = start + PART_BYTES
+    if (end >= body.length) return void outgoing.end(body.subarray(start), onProgress)
+    outgoing.write(body.subarray(start, end), (error) => {
+      if (error || outgoing.destroyed) return
+      onProgress()
+      writeFrom(end)
+    })
+  }
+  if (!expectsContinue) return void writeFrom(0)
+  const stopWaiting = (): void => {
+    clearTimeout(timer)
+    outgoing.off('continue', begin)
+  }
+  const begin = (): void => {
+    stopWaiting()
+    writeFrom(0)
+  }
+  const timer = setTimeout(begin, CONTINUE_MS)
+  outgoing.on('continue', begin).on('response', stopWaiting).on('error', stopWaiting)
+  outgoing.setHeader('expect', '100-continue').flushHeaders()
 }

@@ -1,3 +1,5 @@
+import { promises } from 'node:fs'
+import { homedir } from 'node:os'
 import type { Logger } from '../logger'
 import type { Ports } from '../ports'
 import { nodeAwsChain } from './aws-chain'
@@ -7,10 +9,12 @@ import { NodeProfiler } from './node-profiler'
 
 /** `nodePorts`, and those for buckets, collectors and profiles, which the SDK does not contain. */
 export function nodePortsWithHttp(options: { logger?: Logger } = {}): Ports {
+  const http = nodeHttpClient()
   return {
     ...nodePorts(options),
-    http: nodeHttpClient(),
-    awsCredentials: nodeAwsChain(),
+    http,
+    awsCredentials: nodeAwsChain(http),
+    userFiles: { home: homedir, read: (path) => promises.readFile(path) },
     profiler: new NodeProfiler(),
     variables: process.env,
   }

@@ -12,7 +12,10 @@ export interface SimHttpContext {
   readonly from: string
   /** The world's wall clock. */
   wallMs(): number
-  /** Waits in the world's time, which goes on when the sender is paused or killed. */
+  /**
+   * Waits in the world's time, which goes on when the sender is paused or killed. Bytes flow
+   * between two waits, so one long wait is a stall, and many short ones are a slow link.
+   */
   sleep(ms: number): Promise<void>
 }
 
@@ -54,22 +57,33 @@ export class SimHttp {
           signal?.throwIfAborted()
           if (!isAlive()) return
           const end = (settle: () => void): void => {
-            timer.cancel()
+            isOver = true
+            timer?.cancel()
+            stall?.cancel()
             signal?.removeEventListener('abort', abort)
             settle()
           }
           const fail = (error: unknown): void => end(() => reject(error))
           const abort = (): void => fail(signal!.reason)
-          const timer = timers.after(request.timeoutMs, () =>
-            fail(systemError('ETIMEDOUT', 'request', url)),
-          )
+          const limit = (ms = Infinity) =>
+            ms === Infinity
+              ? undefined
+              : timers.after(ms, () => fail(systemError('ETIMEDOUT', 'request', url)))
+          const timer = limit(request.timeoutMs)
+          let stall = limit(request.stallMs)
+          let isOver = false
+          const onProgress = (): void => {
+            if (isOver || !isAlive()) return
+            stall?.cancel()
+            stall = limit(request.stallMs)
+          }
           signal?.addEventListener('abort', abort)
           const receive = (response: HttpClientResponse): void =>
             response.body.length > bytesMax
               ? fail(systemError('EMSGSIZE', 'request', url))
               : end(() => resolve(response))
           const body = request.body && Buffer.from(request.body)
-          this.deliver({ ...request, body }, from).then(
+          this.deliver({ ...request, body }, from, onProgress).then(
             (response) => timers.after(LATENCY_MS, () => receive(response)),
             (error) => timers.after(LATENCY_MS, () => fail(error)),
           )
@@ -77,10 +91,19 @@ export class SimHttp {
     }
   }
 
-  private async deliver(request: HttpClientRequest, from: string): Promise<HttpClientResponse> {
+  private async deliver(
+    request: HttpClientRequest,
+    from: string,
+    onProgress: () => void,
+  ): Promise<HttpClientResponse> {
     const { scheduler } = this
     const sleep = (ms: number): Promise<void> =>
-      new Promise((resolve) => void scheduler.after(ms, 'http', resolve))
+      new Promise((resolve) => {
+        scheduler.after(ms, 'http', () => {
+          onProgress()
+          resolve()
+        })
+      })
     await sleep(LATENCY_MS)
     const { origin } = new URL(request.url)
     const handler = this.handlers.get(origin)
