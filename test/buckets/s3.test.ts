@@ -24,6 +24,10 @@ testWithSeaweed('s3: a real server: signatures, ranges, pages and errors', async
   await bucket.put('pack', pack)
   expect((await bucket.get('pack'))!.equals(pack)).toBe(true)
 
+  const chosen = { CASSIO_S3_STORAGE_CLASS: 'STANDARD_IA', CASSIO_S3_ENCRYPTION: 'AES256' }
+  await open('s3://acme', chosen).put('chosen', pack)
+  expect((await open('s3://acme').get('chosen'))!.equals(pack)).toBe(true)
+
   const names = Array.from({ length: 1_010 }, (_, i) => `many/${i}`)
   const put = (name: string) => bucket.put(name, Buffer.of())
   expect(await forEachLimited(names.values(), 8, put)).toEqual([])

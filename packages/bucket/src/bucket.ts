@@ -1,3 +1,5 @@
+import { CassioError } from '@cassiopeia/protocol'
+
 /**
  * Named objects that are written whole: a part of an S3 bucket, or a directory.
  *
@@ -28,7 +30,7 @@ export interface Bucket {
 
 export interface BucketCallOptions {
   readonly signal?: AbortSignal | undefined
-  /** The time for all attempts together. Default: five minutes. */
+  /** The time for all attempts together. Without it, a call goes on as long as bytes move. */
   readonly timeoutMs?: number | undefined
 }
 
@@ -45,3 +47,10 @@ export interface ListedObject {
 
 /** The largest object. It is far below the 5 GiB from which S3 needs a multipart upload. */
 export const OBJECT_BYTES_MAX = 64 * 1024 * 1024
+
+/** An object exists, but cannot be read until it is restored from an archive. Others can be. */
+export class ArchivedObject extends CassioError {
+  constructor(message: string, advice: string) {
+    super('CASSIO_BUCKET_REFUSED', message, { advice })
+  }
+}

@@ -1,5 +1,6 @@
 import { formatBucketAddress, parseBucketAddress } from '../src'
-import { bucketUrl, readSettings } from '../src/s3/settings'
+import { bucketUrl } from '../src/s3/bucket-url'
+import { readSettings } from '../src/s3/settings'
 
 test.each([
   ['s3://acme/db', 's3://acme/db'],
@@ -43,8 +44,7 @@ test.each([
     'http://b/s3/acme/',
   ],
 ])('settings: %s with %j: is at %s', (bucket, variables, url) => {
-  const { endpoint, region } = readSettings(variables)
-  expect(bucketUrl(bucket, endpoint, region).href).toBe(url)
+  expect(bucketUrl(bucket, readSettings(variables)).href).toBe(url)
 })
 
 test.each([

@@ -61,6 +61,40 @@ test('s3: a server that does not answer: the call ends at its time limit, or by 
   expect(simulation.nowMs).toBeLessThan(5_200)
 })
 
+test('s3: a silent server: a call without a limit ends after five to ten minutes', async () => {
+  const { simulation, s3, bucket, run } = world()
+  s3.onRequest = () => new Promise(() => {})
+  for (const bytes of [0, 2_500_000, 5_000_000]) {
+    const startMs = simulation.nowMs
+    await expect(run(() => bucket.put('a', Buffer.alloc(bytes)))).rejects.toThrow(/timed out/)
+    expect(simulation.nowMs - startMs).toBeGreaterThan(295_000)
+    expect(simulation.nowMs - startMs).toBeLessThan(600_000)
+  }
+})
+
+test('s3: a slow link: a transfer takes an hour, and is not repeated', async () => {
+  const { simulation, s3, bucket, run } = world()
+  const methods: string[] = []
+  s3.onRequest = ({ method }) => void methods.push(method)
+  s3.faults.bytesPerSecond = 10
+  const bytes = Buffer.alloc(36_000, 'x')
+  await run(() => bucket.put('a', bytes))
+  expect((await run(() => bucket.get('a')))?.equals(bytes)).toBe(true)
+  expect([methods, Math.round(simulation.nowMs / 60_000)]).toEqual([['PUT', 'GET'], 120])
+})
+
+test('s3: an upload that drains unseen from a buffer: gets more time after a stall', async () => {
+  const { simulation, s3, bucket, run } = world()
+  let attempts = 0
+  simulation.http.serve(s3.variables.AWS_ENDPOINT_URL!, async (_, context) => {
+    attempts += 1
+    await context.sleep(90_000)
+    return { status: 200, headers: { etag: '"1"' }, body: Buffer.of() }
+  })
+  await run(() => bucket.put('a', Buffer.alloc(1_000_000)))
+  expect(attempts).toBe(2)
+})
+
 test('s3: a wrong region and a wrong clock: are corrected once for all calls', async () => {
   const { s3, bucket, run } = world(1, 3_600_000)
   s3.region = 'eu-west-1'
@@ -84,6 +118,35 @@ test("s3: expired credentials: the chain's are renewed, fixed ones are reported"
 })
 
 test.each([
+  [403, 'SignatureDoesNotMatch'],
+  [403, 'AccessDenied'],
+  [401, 'Unauthorized'],
+])(
+  's3: %i %s while the keys are being rewritten: they are read until they work',
+  async (status, code) => {
+    const { simulation, s3, ports, run } = world()
+    const { AWS_ENDPOINT_URL } = s3.variables
+    simulation.http.serve(AWS_ENDPOINT_URL!, ({ headers }) =>
+      headers!.Authorization!.includes('=new/')
+        ? { status: 200, headers: {}, body: BYTES }
+        : { status, headers: {}, body: Buffer.from(errorOf(code)) },
+    )
+    let renewals = 0
+    const awsCredentials = async ({ forceRefresh }: { forceRefresh: boolean }) => {
+      if (forceRefresh && ++renewals === 1) throw new Error('the file is empty')
+      return { accessKeyId: renewals > 1 ? 'new' : 'old', secretAccessKey: 'secret' }
+    }
+    const variables = { AWS_ENDPOINT_URL }
+    const bucket = openBucket('s3://acme', { ...ports, awsCredentials }, { variables })
+    expect(await run(() => bucket.get('a'))).toEqual(BYTES)
+  },
+)
+
+test.each([
+  [400, errorOf('InvalidStorageClass'), /CASSIO_S3_STORAGE_CLASS/],
+  [400, errorOf('KMS.NotFoundException'), /CASSIO_S3_KMS_KEY/],
+  [403, '<Error><Code>AccessDenied</Code><Message>virtual-hosts/a</Message></Error>', /s3:List/],
+  [407, '', /HTTP_PROXY/],
   [403, errorOf('AccessDenied'), /s3:ListBucket/],
   [403, errorOf('SignatureDoesNotMatch'), /AWS_SECRET_ACCESS_KEY/],
   [403, errorOf('InvalidObjectState'), /archived/],

@@ -3,15 +3,20 @@
  * @see https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html
  */
 import { type HttpClientResponse, messageOf, systemCode } from '@cassiopeia/env'
+import { isRegion } from './settings'
 import { textOf } from './xml'
 
 /** `reason` is the end of a sentence for the user. */
 export type Failure = { readonly reason: string } & (
-  | { readonly next: 'retry'; readonly isUnreachable?: boolean }
-  | { readonly next: 'renew-credentials'; readonly advice: string }
+  | { readonly next: 'retry'; readonly isUnreachable?: boolean; readonly isStall?: boolean }
+  | {
+      readonly next: 'renew-credentials' | 'bucket-in-host' | 'expect-nothing'
+      readonly advice: string
+    }
+  | { readonly next: 'follow'; readonly location: string; readonly advice: string }
   | { readonly next: 'set-clock'; readonly serverMs: number; readonly advice: string }
   | { readonly next: 'set-region'; readonly region: string; readonly advice: string }
-  | { readonly next: 'refuse'; readonly advice: string }
+  | { readonly next: 'refuse' | 'archived'; readonly advice: string }
 )
 
 /** Codes below status 500 after which the same request may succeed. */
@@ -27,15 +32,24 @@ const TRANSIENT = [
   'XAmzContentSHA256Mismatch',
 ]
 const CREDENTIALS = ['ExpiredToken', 'InvalidAccessKeyId', 'InvalidToken', 'TokenRefreshRequired']
-const CHECK_KEYS = 'Check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN.'
-const CHECK_SERVER = 'Check the address, AWS_ENDPOINT_URL and AWS_REGION.'
+/** The refusals of servers that take the bucket only in the host name. They share no code. */
+const WANTS_HOST =
+  /SecondLevelDomainForbidden|PathStyleDomainForbidden|virtual.host(ed)?.(style|domain)/i
+const CHECK_KEYS =
+  'Check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or the profile.'
+const CHECK_PROXY = 'Check the login in HTTPS_PROXY or HTTP_PROXY, and what the proxy allows.'
+const CHECK_ENCRYPTION =
+  'Check CASSIO_S3_ENCRYPTION and CASSIO_S3_KMS_KEY. ' +
+  'A key needs kms:GenerateDataKey and kms:Decrypt.'
+const CHECK_SERVER = 'Check the address, AWS_ENDPOINT_URL, AWS_REGION and CASSIO_S3_ADDRESSING.'
 const ADVICE: ReadonlyMap<string, string> = new Map([
   ['NoSuchBucket', 'Create the bucket, or correct its name.'],
   ['SignatureDoesNotMatch', CHECK_KEYS],
-  ['InvalidObjectState', 'The object is archived. Restore it, and change the lifecycle rule.'],
+  ['InvalidStorageClass', 'Set CASSIO_S3_STORAGE_CLASS to a class that this server has.'],
   [
     'AccessDenied',
-    'Allow s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject for these credentials.',
+    'Allow s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject for these credentials. ' +
+      "If the bucket's policy demands encryption, set CASSIO_S3_ENCRYPTION.",
   ],
 ])
 /** A server's text is cut to this length in messages. */
@@ -51,15 +65,35 @@ export function judgeResponse(response: HttpClientResponse, region: string): Fai
   const { status, headers } = response
   const [code, xml] = [errorCodeOf(response), response.body.toString()]
   const text = [code, textOf(xml, 'Message')].filter(Boolean).join(': ')
-  const printable = text.replace(/\p{Cc}+/gu, ' ').slice(0, MESSAGE_LENGTH_MAX)
-  const reason = `the server answered ${status}${text && ` (${printable})`}`
+  const reason = `the server answered ${status}${text && ` (${printable(text)})`}`
   const right = headers['x-amz-bucket-region'] ?? textOf(xml, 'Region')
   if (status < 500 && right !== undefined && right !== region && isRegion(right)) {
     return { next: 'set-region', region: right, reason, advice: CHECK_SERVER }
   }
+  const { location } = headers
+  if (status < 400 && location !== undefined) {
+    // The query may contain a signature.
+    const moved = `${reason}, and redirects to ${printable(location.split('?')[0]!)}`
+    const advice = 'If that is your server, name it in AWS_ENDPOINT_URL.'
+    return status === 307 || status === 308
+      ? { next: 'follow', location, reason: moved, advice }
+      : { next: 'refuse', reason: moved, advice }
+  }
+  if (status < 500 && WANTS_HOST.test(text)) {
+    const advice =
+      'This server wants the bucket in the host name. Give AWS_ENDPOINT_URL a name without the ' +
+      'bucket, and set CASSIO_S3_ADDRESSING=virtual.'
+    return { next: 'bucket-in-host', reason, advice }
+  }
+  if (status === 417) return { next: 'expect-nothing', reason, advice: CHECK_SERVER }
+  if (status === 407) return { next: 'refuse', reason, advice: CHECK_PROXY }
   const isBusy = status === 408 || status === 429 || (status >= 500 && status !== 501)
   if (isBusy || TRANSIENT.includes(code)) return { next: 'retry', reason }
   if (CREDENTIALS.includes(code)) return { next: 'renew-credentials', reason, advice: CHECK_KEYS }
+  if (code === 'InvalidObjectState') {
+    const advice = 'The object is archived. Restore it, and change the lifecycle rule.'
+    return { next: 'archived', reason, advice }
+  }
   if (code === 'RequestTimeTooSkewed') {
     // biome-ignore lint/style/noRestrictedGlobals: parses a text, and reads no clock
     const serverMs = Date.parse(headers.date ?? '')
@@ -68,8 +102,11 @@ export function judgeResponse(response: HttpClientResponse, region: string): Fai
       ? { next: 'set-clock', serverMs, reason, advice }
       : { next: 'refuse', reason, advice }
   }
-  const advice = ADVICE.get(code) ?? (status === 403 ? CHECK_KEYS : CHECK_SERVER)
-  return { next: 'refuse', reason, advice }
+  // Servers differ in their code for a key that was revoked, or has a new secret.
+  const isDenied = status === 401 || status === 403
+  const usual = ADVICE.get(code) ?? (isDenied ? CHECK_KEYS : CHECK_SERVER)
+  const advice = /\bkms\b|encryption/i.test(text) ? CHECK_ENCRYPTION : usual
+  return { next: isDenied ? 'renew-credentials' : 'refuse', reason, advice }
 }
 
 /** Judges a request that got no response. */
@@ -84,11 +121,12 @@ export function judgeError(error: unknown): Failure {
     const advice = 'Check the port of AWS_ENDPOINT_URL, and whether it needs http: or https:.'
     return { next: 'refuse', reason, advice }
   }
+  if (code === 'EPROXYREFUSED') return { next: 'refuse', reason, advice: CHECK_PROXY }
+  if (code === 'ETIMEDOUT') return { next: 'retry', reason, isStall: true }
   if (code === 'ERR_INVALID_CHAR') return { next: 'refuse', reason, advice: CHECK_KEYS }
   return { next: 'retry', reason, isUnreachable: code === 'ENOTFOUND' || code === 'ECONNREFUSED' }
 }
 
-/** A region becomes part of a host name, so a server must not be able to name another host. */
-export function isRegion(text: string): boolean {
-  return /^[\w-]{1,40}$/.test(text)
+function printable(text: string): string {
+  return text.replace(/\p{Cc}+/gu, ' ').slice(0, MESSAGE_LENGTH_MAX)
 }

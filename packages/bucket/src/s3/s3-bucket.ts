@@ -12,12 +12,10 @@ import { checkFolder, checkName, checkObject, isOwnName } from '../names'
 import { errorCodeOf } from './failures'
 import { type ListingPage, parseListing } from './listing'
 import { type S3Ports, S3Requests } from './s3-requests'
-import type { S3Settings } from './settings'
+import type { Variables } from './settings'
 
 /** A page has at most 1,000 keys of 1,024 bytes, each escaped. */
 const LISTING_BYTES_MAX = 8 * 1024 * 1024
-/** The size of packs and of the objects of files. It sets the time for a read of unknown size. */
-const USUAL_OBJECT_BYTES = 16 * 1024 * 1024
 const DONE = Object.freeze({ result: undefined })
 
 /** Uses four requests of S3: PutObject, GetObject, ListObjectsV2 and DeleteObject. */
@@ -26,10 +24,10 @@ export class S3Bucket implements Bucket {
   private readonly prefix: string
   private readonly requests: S3Requests
 
-  constructor(address: BucketAddress & { kind: 's3' }, settings: S3Settings, ports: S3Ports) {
+  constructor(address: BucketAddress & { kind: 's3' }, variables: Variables, ports: S3Ports) {
     this.address = formatBucketAddress(address)
     this.prefix = address.prefix
-    this.requests = new S3Requests(address.bucket, settings, ports)
+    this.requests = new S3Requests(address.bucket, variables, ports)
   }
 
   async put(name: string, body: Buffer, options: BucketCallOptions = {}): Promise<void> {
@@ -37,9 +35,10 @@ export class S3Bucket implements Bucket {
     // Without an ETag the answer is from some other web server.
     const accept = ({ status, headers }: HttpClientResponse) =>
       status === 200 && headers.etag !== undefined ? DONE : undefined
-    const sizes = { bytesMax: 0, bytesExpected: body.length }
-    const request = { method: 'PUT', ...this.about('write', name), ...sizes, body, accept } as const
-    await this.requests.send(request, options)
+    await this.requests.send(
+      { method: 'PUT', ...this.about('write', name), bytesMax: 0, body, accept },
+      options,
+    )
   }
 
   async get(name: string, options: GetOptions = {}): Promise<Buffer | undefined> {
@@ -53,7 +52,6 @@ export class S3Bucket implements Bucket {
         ...this.about('read', name),
         headers: range === undefined ? {} : { Range: `bytes=${range.offset}-${last}` },
         bytesMax: OBJECT_BYTES_MAX,
-        bytesExpected: range?.length ?? USUAL_OBJECT_BYTES,
         accept: (response) => acceptObject(response, range),
       },
       options,
@@ -80,9 +78,8 @@ export class S3Bucket implements Bucket {
     checkName(name)
     const accept = (response: HttpClientResponse) =>
       response.status === 204 || response.status === 200 || isMissing(response) ? DONE : undefined
-    const sizes = { bytesMax: 0, bytesExpected: 0 }
     await this.requests.send(
-      { method: 'DELETE', ...this.about('delete', name), ...sizes, accept },
+      { method: 'DELETE', ...this.about('delete', name), bytesMax: 0, accept },
       options,
     )
   }
@@ -99,11 +96,11 @@ export class S3Bucket implements Bucket {
       const names = page && [...page.folders, ...page.objects.map(({ name }) => name)]
       return names?.every((name) => name.startsWith(prefix)) ? { result: page! } : undefined
     }
-    const sizes = { bytesMax: LISTING_BYTES_MAX, bytesExpected: 0 }
+    const bytesMax = LISTING_BYTES_MAX
     const tokens = new Set<string>()
     let query = { 'list-type': '2', prefix, ...fields } as Record<string, string>
     for (;;) {
-      const request = { method: 'GET', key: '', query, action, ...sizes, accept } as const
+      const request = { method: 'GET', key: '', query, action, bytesMax, accept } as const
       const page = await this.requests.send(request, options)
       yield page
       if (page.next === undefined) return

@@ -12,26 +12,38 @@ import {
 } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { sign } from 'aws4'
-import type { BucketCallOptions } from '../bucket'
+import { ArchivedObject, type BucketCallOptions } from '../bucket'
+import { redirectedUrl } from './bucket-url'
 import { type Failure, judgeError, judgeResponse } from './failures'
-import { bucketUrl, type S3Settings } from './settings'
+import { S3Route } from './s3-route'
+import { readSettings, type S3Settings, type Variables } from './settings'
 
-const TIMEOUT_MS = 300_000
+/** A call is given up once its stalls and pauses add up to this time. */
+const IDLE_MS_MAX = 300_000
 /** With the pauses below, a server that fails at once is tried for about a minute. */
 const ATTEMPTS_MAX = 11
 /** A server that has never answered is most likely a mistyped address, so it is given up sooner. */
 const FIRST_ATTEMPTS_MAX = 4
 const PAUSE_MIN_MS = 200
 const PAUSE_MAX_MS = 20_000
-/** An attempt may take this long, and a second more for each 128 KiB. */
-const ATTEMPT_MS = 20_000
-const BYTES_PER_MS = 131
+/** An attempt ends when no byte has moved for this long. Each stall of a call doubles the time. */
+const STALL_MS = 20_000
+/**
+ * The end of an upload leaves the system's buffer unseen, which looks like a stall. So an upload
+ * also gets the time that Linux's largest buffer needs at 32 KiB a second.
+ */
+const BUFFERED_BYTES_MAX = 4 * 1024 * 1024
+const BUFFERED_BYTES_PER_MS = 33
+/** From this size on, a round trip costs less than a body that is sent in vain. */
+const EXPECT_BYTES_MIN = 1024 * 1024
+const REDIRECTS_MAX = 3
 /** Room for the document of an error. */
 const ERROR_BYTES_MAX = 64 * 1024
+const USER_AGENT = `cassiopeia/${(require('../../package.json') as { version: string }).version}`
 
 export type S3Ports = Pick<
   Ports,
-  'clock' | 'timers' | 'random' | 'disk' | 'logger' | 'awsCredentials'
+  'clock' | 'timers' | 'random' | 'logger' | 'awsCredentials' | 'userFiles'
 > & { readonly http: HttpClient }
 
 export interface S3Request<Result> {
@@ -40,10 +52,10 @@ export interface S3Request<Result> {
   readonly key: string
   readonly query?: Readonly<Record<string, string>>
   readonly headers?: Readonly<Record<string, string>>
+  /** The content of a new object. */
   readonly body?: Buffer
-  /** The size of the largest right answer, and of the usual one. */
+  /** The size of the largest right answer. */
   readonly bytesMax: number
-  readonly bytesExpected: number
   /** The request's purpose, for messages: "read s3://…". */
   readonly action: string
   /** Returns undefined for an error, and for a success that cannot be right. */
@@ -52,74 +64,120 @@ export interface S3Request<Result> {
 
 type Outcome<Result> = { readonly result: Result } | Failure
 
+/** The state of a call that its attempts share. */
+interface Call<Result> {
+  readonly request: S3Request<Result>
+  readonly route: S3Route
+  readonly deadlineMs: number
+  readonly signal: AbortSignal | undefined
+  stallMs: number
+  /** Whether the chain must look for credentials anew. */
+  renews: boolean
+}
+
 /**
  * Signs, sends and repeats the requests to one bucket. All of them are idempotent.
  *
- * Three refusals are mended once in each call: expired credentials, a wrong clock, a wrong region.
+ * An attempt may take any time while bytes move. Each kind of refusal that has a remedy is mended
+ * once in a call: old credentials, a wrong clock, region or form of the address, and the header
+ * `Expect`.
  */
 export class S3Requests {
-  private region: string
-  private clockOffsetMs = 0
+  private readonly settings: S3Settings
+  private route: S3Route | undefined
   private hasAnswered = false
-  private ca: string | undefined
+  private hasSucceeded = false
 
+  /** @throws CassioError CASSIO_CONFIG if a variable is malformed. */
   constructor(
     private readonly bucket: string,
-    private readonly settings: S3Settings,
+    private readonly variables: Variables,
     private readonly ports: S3Ports,
   ) {
-    this.region = settings.region
+    this.settings = readSettings(variables)
   }
 
-  async send<Result>(request: S3Request<Result>, options: BucketCallOptions): Promise<Result> {
+  async send<Result>(given: S3Request<Result>, options: BucketCallOptions): Promise<Result> {
+    const { bucket, settings, variables, ports } = this
+    const { signal, timeoutMs = Infinity } = options
+    const deadlineMs = ports.clock.monotonicMs() + timeoutMs
+    const route = this.route ?? (await S3Route.find(bucket, settings, variables, ports.userFiles))
+    this.route ??= route
+    const { body } = given
+    const headers = { ...given.headers, ...(body && (await this.headersOf(body, route.url))) }
+    const request = { ...given, headers }
+    const bufferedBytes = Math.min(body?.length ?? 0, BUFFERED_BYTES_MAX)
+    const stallMs = STALL_MS + Math.floor(bufferedBytes / BUFFERED_BYTES_PER_MS)
+    try {
+      const result = await this.repeat({
+        request,
+        route,
+        deadlineMs,
+        signal,
+        stallMs,
+        renews: false,
+      })
+      this.route = route
+      this.hasSucceeded = true
+      return result
+    } catch (error) {
+      route.forgetAuthorities()
+      // The user may correct the profile. Once it has worked, the process stays with that server.
+      if (!this.hasSucceeded) this.route = undefined
+      throw error
+    }
+  }
+
+  private async repeat<Result>(call: Call<Result>): Promise<Result> {
     const { clock, random, logger } = this.ports
-    const { signal, timeoutMs = TIMEOUT_MS } = options
-    const deadlineMs = clock.monotonicMs() + timeoutMs
+    const { request, route, signal } = call
     const applied = request.method === 'GET' ? 'none' : 'unknown'
-    const headers = { ...request.headers, ...(await this.digestsOf(request.body)) }
-    const whole = { ...request, headers }
     const mended = new Set<Failure['next']>()
-    let renews = false
+    let idleMs = 0
     for (let attempt = 1; ; attempt += 1) {
-      const outcome: Outcome<Result> = await this.attempt(whole, deadlineMs, renews, signal)
+      const outcome = await this.attempt(call)
       if ('result' in outcome) return outcome.result
       if (signal?.aborted) throw new CassioError('CASSIO_ABORTED', 'interrupted', { applied })
       const message = `cannot ${request.action}: ${outcome.reason}`
-      renews = outcome.next === 'renew-credentials'
+      if (outcome.next === 'archived') throw new ArchivedObject(message, outcome.advice)
       if (outcome.next !== 'retry') {
-        if (mended.has(outcome.next) || !this.mend(outcome)) {
-          throw new CassioError('CASSIO_BUCKET_REFUSED', message, { advice: outcome.advice })
+        if (mended.has(outcome.next) || !this.mend(call, outcome)) {
+          const advice = outcome.advice + adviceOnProxy(route)
+          throw new CassioError('CASSIO_BUCKET_REFUSED', message, { advice })
         }
         mended.add(outcome.next)
         continue
       }
       const isNew = outcome.isUnreachable && !this.hasAnswered
       const pauseMs = jitteredBackoffMs(attempt - 1, PAUSE_MIN_MS, PAUSE_MAX_MS, random.unit())
-      const isLate = clock.monotonicMs() + pauseMs >= deadlineMs
+      idleMs += pauseMs
+      if (outcome.isStall) {
+        idleMs += call.stallMs
+        call.stallMs = Math.min(2 * call.stallMs, IDLE_MS_MAX)
+      }
+      const isLate = idleMs >= IDLE_MS_MAX || clock.monotonicMs() + pauseMs >= call.deadlineMs
       if (isLate || attempt >= (isNew ? FIRST_ATTEMPTS_MAX : ATTEMPTS_MAX)) {
-        const tries = `${attempt} attempt${attempt === 1 ? '' : 's'} at ${this.url.origin}`
-        throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', `${message} (${tries})`, { applied })
+        const tries = `${attempt} attempt${attempt === 1 ? '' : 's'} at ${route.url.origin}`
+        const advice = `Check the bucket's server, and try again.${adviceOnProxy(route)}`
+        const details = { applied, advice } as const
+        throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', `${message} (${tries})`, details)
       }
       logger.debug('bucket-retry', { attempt, error: message })
       await this.pause(pauseMs, signal)
     }
   }
 
-  private get url(): URL {
-    return bucketUrl(this.bucket, this.settings.endpoint, this.region)
-  }
-
   /**
    * Buckets with Object Lock require Content-MD5, and every server knows it. It is signed, so TLS
    * makes a second hash of the body unnecessary.
    */
-  private async digestsOf(body: Buffer | undefined): Promise<Record<string, string>> {
-    if (body === undefined) return {}
+  private async headersOf(body: Buffer, url: URL): Promise<Record<string, string>> {
     const { timers } = this.ports
     const md5 = await digestInSteps('md5', body, timers)
-    const isTls = this.url.protocol === 'https:'
+    const isTls = url.protocol === 'https:'
     const sha256 = isTls ? undefined : await digestInSteps('sha256', body, timers)
     return {
+      ...this.settings.objectHeaders,
       'Content-Type': 'application/octet-stream',
       'Content-Length': `${body.length}`,
       'Content-MD5': md5.toString('base64'),
@@ -127,24 +185,35 @@ export class S3Requests {
     }
   }
 
-  private async attempt<Result>(
-    request: S3Request<Result>,
-    deadlineMs: number,
-    renews: boolean,
-    signal: AbortSignal | undefined,
+  /** Redirects are temporary, so each attempt begins at the bucket's own address. */
+  private async attempt<Result>(call: Call<Result>): Promise<Outcome<Result>> {
+    const credentials = await this.credentials(call)
+    if ('next' in credentials) return credentials
+    let { url } = call.route
+    for (let redirects = 0; ; redirects += 1) {
+      const outcome = await this.exchange(call, url, credentials)
+      if ('result' in outcome || outcome.next !== 'follow') return outcome
+      const next = redirectedUrl(url, encodeKey(call.request.key), outcome.location)
+      if (next === undefined || redirects === REDIRECTS_MAX) return outcome
+      url = next
+    }
+  }
+
+  private async exchange<Result>(
+    call: Call<Result>,
+    url: URL,
+    credentials: AwsCredentials,
   ): Promise<Outcome<Result>> {
     const { clock, http } = this.ports
-    const leftMs = (): number => Math.max(1, deadlineMs - clock.monotonicMs())
-    const credentials = await this.credentials(renews, Math.min(ATTEMPT_MS, leftMs()))
-    if ('next' in credentials) return credentials
-    const ca = await this.readAuthorities()
-    const { url, region } = this
+    const { request, route, stallMs, signal } = call
+    const [ca, proxy] = [await route.authorities(), route.proxyFor(url)]
+    const { region } = route
     const { method, key, query, body } = request
     const fields = Object.entries(query ?? {}).map(([name, value]) => `${name}=${encode(value)}`)
-    const target = url.pathname + key.split('/').map(encode).join('/')
+    const target = url.pathname + encodeKey(key)
     const path = fields.length === 0 ? target : `${target}?${fields.join('&')}`
-    const time = formatTime(clock.wallMs() + this.clockOffsetMs).replace(/[:-]|\.\d+/g, '')
-    const headers = { ...request.headers, 'X-Amz-Date': time }
+    const time = formatTime(clock.wallMs() + route.clockOffsetMs).replace(/[:-]|\.\d+/g, '')
+    const headers = { ...request.headers, 'User-Agent': USER_AGENT, 'X-Amz-Date': time }
     const signed = sign(
       { service: 's3', region, host: url.host, method, path, headers },
       credentials,
@@ -156,10 +225,10 @@ export class S3Requests {
         url: url.origin + path,
         headers: signed.headers as Record<string, string>,
         body,
-        timeoutMs: Math.min(leftMs(), ATTEMPT_MS + request.bytesExpected / BYTES_PER_MS),
+        expectsContinue: route.mayExpect && (body?.length ?? 0) >= EXPECT_BYTES_MIN,
+        timeoutMs: this.leftMs(call),
         bytesMax: request.bytesMax + ERROR_BYTES_MAX,
-        ca,
-        signal,
+        ...{ stallMs, ca, proxy, signal },
       })
     } catch (error) {
       return judgeError(error)
@@ -171,43 +240,47 @@ export class S3Requests {
     return { next: 'retry', reason: "the server's answer is incomplete, or is not one of S3" }
   }
 
-  private async credentials(renews: boolean, ms: number): Promise<AwsCredentials | Failure> {
+  private leftMs({ deadlineMs }: Call<unknown>): number {
+    return Math.max(1, deadlineMs - this.ports.clock.monotonicMs())
+  }
+
+  private async credentials(call: Call<unknown>): Promise<AwsCredentials | Failure> {
     if (this.settings.credentials !== undefined) return this.settings.credentials
     const { awsCredentials, timers } = this.ports
     const advice = 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or use a role.'
     if (awsCredentials === undefined) return { next: 'refuse', reason: 'no credentials', advice }
     try {
-      const found = await within(timers, ms, awsCredentials({ forceRefresh: renews }))
+      const ms = Math.min(STALL_MS, this.leftMs(call))
+      const found = await within(timers, ms, awsCredentials({ forceRefresh: call.renews }))
+      call.renews &&= found === undefined
       return found ?? { next: 'retry', reason: 'the search for credentials takes too long' }
     } catch (error) {
       const reason = `no credentials (${messageOf(error).split('\n')[0]})`
-      // A service that has given credentials before may be down for a moment.
+      // The service that gave credentials may be down for a moment, or their file half written.
       return this.hasAnswered ? { next: 'retry', reason } : { next: 'refuse', reason, advice }
     }
   }
 
-  private async readAuthorities(): Promise<string | undefined> {
-    const { caFile } = this.settings
-    if (caFile === undefined) return undefined
-    try {
-      this.ca ??= (await this.ports.disk.readFile(caFile)).toString()
-      return this.ca
-    } catch (error) {
-      throw new CassioError('CASSIO_CONFIG', `cannot read AWS_CA_BUNDLE: ${messageOf(error)}`)
-    }
-  }
-
   /** @returns whether the next attempt may fare better. */
-  private mend(failure: Failure): boolean {
+  private mend(call: Call<unknown>, failure: Failure): boolean {
+    const { route } = call
     switch (failure.next) {
       case 'set-region':
-        this.region = failure.region
+        route.setRegion(failure.region)
         return true
       case 'set-clock':
-        this.clockOffsetMs = failure.serverMs - this.ports.clock.wallMs()
+        route.clockOffsetMs = failure.serverMs - this.ports.clock.wallMs()
         return true
+      case 'bucket-in-host':
+        return route.moveBucketToHost()
+      case 'expect-nothing':
+        route.mayExpect = false
+        return true
+      case 'renew-credentials':
+        call.renews = true
+        return this.settings.credentials === undefined
       default:
-        return failure.next === 'renew-credentials' && this.settings.credentials === undefined
+        return false
     }
   }
 
@@ -218,6 +291,19 @@ export class S3Requests {
     await sleeper.sleep(ms)
     signal?.removeEventListener('abort', wake)
   }
+}
+
+/** A proxy may have been set for other programs, so every failure names it. */
+function adviceOnProxy(route: S3Route): string {
+  const { url } = route
+  const proxy = route.proxyFor(url)
+  if (proxy === undefined) return ''
+  const { host } = new URL(proxy)
+  return ` Requests go through the proxy ${host}, unless NO_PROXY has ${url.hostname}.`
+}
+
+function encodeKey(key: string): string {
+  return key.split('/').map(encode).join('/')
 }
 
 /** Signatures need RFC 3986, which reserves five more characters than JavaScript does. */

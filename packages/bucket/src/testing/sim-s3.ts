@@ -20,6 +20,8 @@ export interface S3Faults {
   /** A write stores one wrong byte, or a read returns one. */
   wrongWrites?: number
   wrongReads?: number
+  /** The speed of a link that all requests share. */
+  bytesPerSecond?: number
   /** Deletes are denied, as by a policy. */
   refusesDeletes?: boolean
   /** Requests with these access keys get ExpiredToken. */
@@ -37,11 +39,15 @@ export interface SimS3Request {
 const ORIGIN = 'http://s3.test:9000'
 /** S3 refuses a request whose time differs more from its own. */
 const SKEW_MAX_MS = 15 * 60_000
+/** A slow transfer makes progress this often. */
+const TRANSFER_STEP_MS = 5_000
 
 /** An S3 server with one bucket in a simulated world. It does not check signatures. */
 export class SimS3 {
   /** The objects by their whole keys. Tests may change them. */
   readonly objects: Map<string, Buffer> = new Map()
+  /** The keys of the objects that a lifecycle rule has archived. */
+  readonly archived: Set<string> = new Set()
   faults: S3Faults = {}
   /** The most entries in a page of a listing. It is small, so that every test meets pages. */
   pageEntriesMax = 7
@@ -49,19 +55,22 @@ export class SimS3 {
   /** Called before a request has its effect, which waits for the result. */
   onRequest: ((request: SimS3Request) => void | Promise<void>) | undefined
   /** The environment variables that lead to this server. */
-  readonly variables: Readonly<Record<string, string>> = Object.freeze({
-    AWS_ENDPOINT_URL: ORIGIN,
-    AWS_ACCESS_KEY_ID: 'simulated',
-    AWS_SECRET_ACCESS_KEY: 'simulated',
-  })
+  readonly variables: Readonly<Record<string, string>>
   private readonly random: KeyedRandom
+  private transfers = 0
 
   constructor(
     simulation: Pick<Simulation, 'http' | 'seed'>,
     readonly bucket: string = 'acme',
+    origin: string = ORIGIN,
   ) {
+    this.variables = Object.freeze({
+      AWS_ENDPOINT_URL: origin,
+      AWS_ACCESS_KEY_ID: 'simulated',
+      AWS_SECRET_ACCESS_KEY: 'simulated',
+    })
     this.random = new KeyedRandom(simulation.seed, 's3')
-    simulation.http.serve(ORIGIN, (request, context) => this.serve(request, context))
+    simulation.http.serve(origin, (request, context) => this.serve(request, context))
   }
 
   private async serve(
@@ -78,13 +87,25 @@ export class SimS3 {
     const delayMs = this.random.unit() * (this.faults.delayMsMax ?? 0)
     const waitsFirst = this.random.chance(0.5)
     if (delayMs > 0 && waitsFirst) await context.sleep(delayMs)
+    if (this.faults.bytesPerSecond) await this.transfer(request.body?.length ?? 0, context)
     await this.onRequest?.({ method: request.method, key, from: context.from })
     const fails = this.happens(this.faults.errors)
     if (fails && this.random.chance(0.5)) return failure(503, 'SlowDown')
     const response = key === '' ? this.list(url.searchParams) : this.perform(request, key)
     if (delayMs > 0 && !waitsFirst) await context.sleep(delayMs)
+    if (this.faults.bytesPerSecond) await this.transfer(response.body.length, context)
     if (this.happens(this.faults.lostAnswers)) throw broken('ECONNRESET')
     return fails ? failure(500, 'InternalError') : response
+  }
+
+  private async transfer(bytes: number, context: SimHttpContext): Promise<void> {
+    this.transfers += 1
+    for (let left = bytes; left > 0; ) {
+      const bytesPerMs = (this.faults.bytesPerSecond ?? Infinity) / 1_000 / this.transfers
+      await context.sleep(Math.min(TRANSFER_STEP_MS, left / bytesPerMs))
+      left -= bytesPerMs * TRANSFER_STEP_MS
+    }
+    this.transfers -= 1
   }
 
   private refusalOf({ headers }: HttpClientRequest, nowMs: number): HttpClientResponse | undefined {
@@ -113,6 +134,7 @@ export class SimS3 {
     }
     const bytes = this.objects.get(key)
     if (bytes === undefined) return failure(404, 'NoSuchKey')
+    if (this.archived.has(key)) return failure(403, 'InvalidObjectState')
     const range = /^bytes=(\d+)-(\d+)$/.exec(headers?.Range ?? '')
     if (range === null) return answer(200, this.damaged(bytes, this.faults.wrongReads))
     const [first, last] = [Number(range[1]), Math.min(Number(range[2]), bytes.length - 1)]

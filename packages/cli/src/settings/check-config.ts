@@ -135,7 +135,7 @@ function misspeltVariables(environment: Texts): string[] {
   })
 }
 
-/** Variables of the command, which nodes do not use. */
+/** Variables of the command and of buckets, which are no options of a node. */
 const OTHER_VARIABLES: readonly string[] = Object.freeze(
   [
     'SECRET',
@@ -151,6 +151,10 @@ const OTHER_VARIABLES: readonly string[] = Object.freeze(
     'TOKEN',
     'TOKEN_FILE',
     'TLS_SERVERNAME',
+    'S3_ADDRESSING',
+    'S3_ENCRYPTION',
+    'S3_KMS_KEY',
+    'S3_STORAGE_CLASS',
   ].map((name) => `CASSIO_${name}`),
 )
 

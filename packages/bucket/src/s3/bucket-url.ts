@@ -1,0 +1,54 @@
+/** Decides where the requests for a bucket go. A bucket's address ends with '/'. Pure. */
+import type { ServerSettings } from './settings'
+
+export const DEFAULT_REGION = 'us-east-1'
+
+/**
+ * Amazon wants the bucket in the host name, unless its certificates cannot cover that name. Most
+ * other servers have it in the path, and an IP address always does.
+ */
+export function bucketUrl(bucket: string, settings: ServerSettings): URL {
+  const { endpoint, region = DEFAULT_REGION, addressing = 'auto' } = settings
+  const amazon = `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
+  const server = new URL((endpoint?.href ?? amazon).replace(/\/*$/, '/'))
+  const isInHost =
+    addressing === 'auto'
+      ? endpoint === undefined && /^[a-z0-9-]{3,63}$/.test(bucket)
+      : addressing === 'virtual' && /^[a-z0-9.-]{3,63}$/.test(bucket) && !isIp(server)
+  if (!isInHost) return new URL(`${server.href}${bucket}/`)
+  server.hostname = `${bucket}.${server.hostname}`
+  return server
+}
+
+/**
+ * The bucket's address after a redirect. A request carries data and a session token, so it follows
+ * only within the server's own domain, never from TLS to plain HTTP, and only to the same object.
+ *
+ * @param key The request's key, as it is written in the path.
+ * @returns undefined if the redirect must not be followed.
+ */
+export function redirectedUrl(bucket: URL, key: string, location: string): URL | undefined {
+  if (!URL.canParse(location, bucket.href + key)) return undefined
+  const to = new URL(location, bucket.href + key)
+  const isSafe = to.protocol === 'https:' || to.protocol === bucket.protocol
+  if (!isSafe || !`.${to.hostname}`.endsWith(`.${domainOf(bucket)}`)) return undefined
+  const parts = (key === '' ? to.pathname.replace(/\/*$/, '/') : to.pathname).split('/')
+  const found = parts.splice(-key.split('/').length).join('/')
+  return decoded(found) === decoded(key) ? new URL(`${to.origin}${parts.join('/')}/`) : undefined
+}
+
+/** The name that a server shares with its siblings. */
+function domainOf(url: URL): string {
+  const labels = url.hostname.split('.')
+  if (isIp(url) || labels.length <= 2) return url.hostname
+  return /\.(amazonaws\.com(\.cn)?)$/.exec(url.hostname)?.[1] ?? labels.slice(1).join('.')
+}
+
+function isIp({ hostname }: URL): boolean {
+  return /^(\[.*\]|[\d.]+)$/.test(hostname)
+}
+
+/** Servers differ in which characters they escape. */
+function decoded(path: string): string {
+  return path.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)))
+}
