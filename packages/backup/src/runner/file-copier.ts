@@ -25,7 +25,7 @@ class UnreadableFile extends Error {
 
 /**
  * Copies large files from the cluster into segments. It reads the segments that earlier runs have
- * written, also interrupted ones, and copies only those that are missing or damaged.
+ * written, also interrupted ones, and copies only those that are missing or cannot be read.
  */
 export class FileCopier {
   /** The content that was read from the cluster. */
@@ -83,7 +83,10 @@ export class FileCopier {
         await this.repository.readObject(segmentObject(this.clusterId, file, number, segment[0]))
         return segment
       } catch (error) {
-        if (!isUnreadable(error)) throw error
+        // The copy may be archived, or encrypted with a key that the server has retired. If the
+        // bucket refuses more than this object, the new copy fails and says why.
+        const isRefused = error instanceof CassioError && error.code === 'CASSIO_BUCKET_REFUSED'
+        if (!isRefused && !isUnreadable(error)) throw error
       }
     }
     return undefined
