@@ -3,6 +3,7 @@ import { FileWriter } from '../../../packages/files/src/file-writer'
 import { Uploads } from '../../../packages/files/src/uploads'
 import { BucketReader } from '../../../packages/server/src/services/bucket/bucket-reader'
 import { FileMover } from '../../../packages/server/src/services/bucket/file-mover'
+import { SharedBucket } from '../../../packages/server/src/services/bucket/shared-bucket'
 import { type PlantedBug, replace } from './planted-bug'
 
 const FOUND_BY = { rig: 'tests', suites: ['test/sim/files'] } as const
@@ -70,6 +71,12 @@ export const FILE_BUGS: readonly PlantedBug[] = [
           return dispose.call({ parts: { ...this.parts, clusterId: copy.clusterId } }, copy)
         }
       }),
+  },
+  {
+    rig: 'tests',
+    suites: ['packages/server/test/services/bucket/shared-bucket'],
+    name: 'a file moves to a bucket that another member does not have',
+    plant: () => replace(SharedBucket, 'require', () => async () => {}),
   },
   {
     ...OF_MOVER,

@@ -90,6 +90,7 @@ export type ControlMethod =
   | 'subscribers'
   | 'subscribed'
   | 'knows-ca'
+  | 'bucket-probe'
   | 'resp'
   | 'serial-prepare'
   | 'serial-accept'

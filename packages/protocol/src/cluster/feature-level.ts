@@ -57,6 +57,8 @@ export const FeatureLevel = Object.freeze({
   lostReplicas: 6,
   /** TRACE may have a `tracestate`. */
   traceStates: 6,
+  /** Members prove that they reach the same bucket before a file leaves the replicas. */
+  sharedBucket: 6,
 })
 
 /** The highest level that this release supports. */

@@ -51,6 +51,7 @@ import { answerPage } from '../replication/replica/page-reader'
 import { answerCutoffs } from '../replication/streaming/row-opener'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { WATCH_PEERS } from '../replication/watch/watch-calls'
+import type { BucketLoader } from '../services/bucket/bucket-loader'
 import type { CutService, CutServiceParts } from '../services/cuts/cut-service'
 import type { Diagnostics } from '../services/diagnostics/diagnostics'
 import { answerItems } from '../services/keys/items-call'
@@ -78,6 +79,7 @@ export interface NodeCallsParts {
   readonly accessCalls: AccessCalls
   readonly keyspaces: KeyspaceLoader
   readonly leases: LeaseLoader
+  readonly bucket: Pick<BucketLoader, 'readProbe'>
   readonly sql: () => SqlService
   readonly cuts: CutServiceParts
   readonly calls: PeerCalls
@@ -349,6 +351,7 @@ export class NodeCalls {
       return this.parts.keyspaces.load().answerPeer(method, params)
     }
     if (method === 'knows-ca') return node.transport.tls?.knowsCa(params) ?? true
+    if (method === 'bucket-probe') return this.parts.bucket.readProbe(from, params)
     if (method === 'sweep-keys') return this.parts.leases.sweep(params)
     if (method === 'lease-at-home') return this.parts.leases.answerForwarded(params, deadlineMs)
     if (method === 'resp') return runForwarded(redis, params, deadlineMs)

@@ -332,7 +332,7 @@ function connectKeyServices(
     },
     parts.time.nowMs,
   )
-  const bucket = new BucketLoader({ node: context, membership, loads, ports })
+  const bucket = new BucketLoader({ node: context, membership, loads, calls, ports })
   const { nodeId } = parts.identity
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
   const generations = connectGenerations(parts, context)
@@ -407,6 +407,7 @@ function connectProtocols(
     ports,
     pageBytes: pageBytesOf(ports),
     keyspaces: below.keyspaces,
+    bucket: below.bucket,
     leases,
     sql,
     cuts: { store, membership, members, calls, time, ports, cutoffs: parts.local.cutoffs },

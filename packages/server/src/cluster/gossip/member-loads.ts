@@ -31,6 +31,11 @@ export class MemberLoads {
   /** The load that a member last reported. */
   readonly of = (nodeId: string): NodeLoad | undefined => this.parts.core.stateOf(nodeId)?.load
 
+  /** A number that changes when the member restarts. */
+  generationOf(nodeId: string): number | undefined {
+    return this.parts.core.stateOf(nodeId)?.generation
+  }
+
   /** When that report arrived, by the monotonic clock; -Infinity if none has. */
   arrivedMs(nodeId: string): number {
     return this.parts.core.arrivedMs(nodeId)

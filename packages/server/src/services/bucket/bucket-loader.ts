@@ -3,6 +3,7 @@ import { type FilesLoad, LOCAL_FILES } from '@cassiopeia/protocol'
 import type { Finding } from '../../cluster/health/own-problems'
 import type { BucketCounts } from '../reports/metric'
 import type { BucketService, BucketServiceParts } from './bucket-service'
+import type { ProbeAnswer } from './shared-bucket'
 
 /**
  * Loads the code for files in a bucket when this node has `--files`, or first misses a chunk. A
@@ -22,6 +23,11 @@ export class BucketLoader {
   /** Finds a chunk that the replicas do not have. See `BucketReader.read`. */
   read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
     return this.loaded().read(name, deadlineMs)
+  }
+
+  /** Answers the call `bucket-probe`. */
+  readProbe(from: string, params: unknown): Promise<ProbeAnswer> {
+    return this.loaded().shared.answer(from, params)
   }
 
   /** Call it once a second. */

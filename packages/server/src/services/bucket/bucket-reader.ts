@@ -27,6 +27,8 @@ const READERS_MAX = 8
 const TIME_SHARE = 0.9
 /** Wrong bytes may have been damaged on their way, so they are fetched once more. */
 const FETCHES_MAX = 2
+const CHECK_SERVER = 'Check that this node has the S3 server to which the file was moved.'
+const REPLACE = 'Put that object back, or upload the same file once more.'
 const BORROWED =
   'The file was restored in place, and the cluster that wrote its objects deletes them ' +
   'after --files-keep once it no longer needs them'
@@ -57,7 +59,7 @@ export class BucketReader {
 
   /**
    * @returns undefined if there is no such chunk.
-   * @throws CassioError as reads do; CASSIO_CORRUPT if the object is missing or wrong;
+   * @throws CassioError as reads do; CASSIO_CORRUPT if the object is missing, archived or wrong;
    *   CASSIO_UNAVAILABLE if the bucket does not answer or refuses. Released SDKs cannot read the
    *   codes of buckets, but show the text of this one, try other nodes, and wait.
    */
@@ -140,13 +142,15 @@ export class BucketReader {
         if (attempt < FETCHES_MAX) continue
         const object = `${address}/${name}`
         if (bytes !== undefined) throw damaged(`${object} has wrong bytes`)
-        if (copy.clusterId === this.parts.clusterId()) throw damaged(`${object} is missing`)
+        if (copy.clusterId === this.parts.clusterId()) {
+          throw damaged(`${object} is missing`, `${CHECK_SERVER} ${REPLACE}`)
+        }
         throw damaged(`${object} is missing. ${BORROWED}`)
       }
     } catch (cause) {
       if (signal.aborted) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
       if (!(cause instanceof CassioError)) throw cause
-      const error = cause.code === 'CASSIO_CORRUPT' ? cause : unavailable(cause)
+      const error = errorOfRead(cause)
       onFetched(0, error)
       throw error
     } finally {
@@ -155,13 +159,18 @@ export class BucketReader {
   }
 }
 
-function damaged(reason: string): CassioError {
+function damaged(reason: string, advice = REPLACE): CassioError {
   return new CassioError('CASSIO_CORRUPT', `a part of the file cannot be read: ${reason}`, {
-    advice: 'Put that object back, or upload the same file once more.',
+    advice,
   })
 }
 
-function unavailable({ message, advice }: CassioError): CassioError {
+function errorOfRead(cause: CassioError): CassioError {
+  const { code, message, advice } = cause
+  if (code === 'CASSIO_CORRUPT') return cause
+  // Waiting does not help, and movers and backups must go on with the other files.
+  const { ArchivedObject } = require('@cassiopeia/bucket') as typeof import('@cassiopeia/bucket')
+  if (cause instanceof ArchivedObject) return damaged(message, advice)
   return new CassioError('CASSIO_UNAVAILABLE', `the bucket of this file fails: ${message}`, {
     applied: 'none',
     ...(advice === undefined ? {} : { advice }),

@@ -10,6 +10,7 @@ import {
   type FilesSetting,
 } from '@cassiopeia/protocol'
 import { BUCKET_MOVER_BYTES, BUCKET_READS_BYTES_MIN } from '../../base/common/memory-plan'
+import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import type { Finding } from '../../cluster/health/own-problems'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -23,6 +24,7 @@ import { BucketReader } from './bucket-reader'
 import { FILE_BYTES_MIN, isSameSetting } from './copy-core'
 import { MoverPass } from './mover-pass'
 import { SettingAgreement } from './setting-agreement'
+import { SharedBucket } from './shared-bucket'
 
 /** The pause between passes is this many times what a survey takes, within these limits. */
 const PAUSE_FACTOR = 10
@@ -42,7 +44,8 @@ const REASON_LENGTH_MAX = 900
 export interface BucketServiceParts {
   readonly node: NodeContext
   readonly membership: Membership
-  readonly loads: Pick<MemberLoads, 'of' | 'refresh'>
+  readonly loads: Pick<MemberLoads, 'of' | 'refresh' | 'generationOf'>
+  readonly calls: Pick<PeerCalls, 'call'>
   readonly ports: Ports
 }
 
@@ -55,6 +58,7 @@ interface Failure {
  * Keeps the content of large files in a bucket.
  *
  * - `SettingAgreement` brings `--files` into the cluster map.
+ * - `SharedBucket` checks that the address means the same bucket to all members.
  * - `MoverPass` walks all files, `copy-core.ts` decides on each, and `FileMover` takes the steps.
  * - `BucketReader` finds the chunks that the replicas no longer have.
  *
@@ -63,6 +67,7 @@ interface Failure {
  */
 export class BucketService {
   readonly counts = { outBytes: 0, backBytes: 0, readBytes: 0, failures: 0 } satisfies BucketCounts
+  readonly shared: SharedBucket
   private readonly reader: BucketReader
   private readonly agreement: SettingAgreement | undefined
   private readonly buckets = new Map<string, Bucket>()
@@ -96,7 +101,9 @@ export class BucketService {
     const onFetched = (bytes: number, error?: CassioError) => this.onFetched(bytes, error)
     const clusterId = () => node.view.map.clusterId
     this.reader = new BucketReader({ store, budget, signal, clusterId, nowMs, bucketAt, onFetched })
-    this.agreement = wanted && new SettingAgreement({ ...parts, wanted, signal, bucketAt })
+    const shared = new SharedBucket({ ...parts, random: ports.random, signal, nowMs, bucketAt })
+    this.shared = shared
+    this.agreement = wanted && new SettingAgreement({ ...parts, wanted, shared, signal, bucketAt })
     this.sleeper = new Sleeper(ports.timers)
     this.fileBytesMin = tuningOf(ports).threshold('files.bucket-bytes', FILE_BYTES_MIN, 1)
     this.pauseMinMs = tuningOf(ports).threshold('files.pass-pause-ms', PAUSE_MIN_MS, 1)
@@ -146,11 +153,7 @@ export class BucketService {
     if (agreement?.failure) return report('it cannot use its --files', agreement.failure)
     if (moveFailure !== undefined) return report('files stay where they are', moveFailure)
     const obstacle = nowMs - this.startedMs > AGREEMENT_MS ? agreement?.obstacle(view) : undefined
-    if (obstacle === undefined) return undefined
-    return {
-      message: obstacle.slice(0, REASON_LENGTH_MAX),
-      advice: 'Start all members with this version, and the same --files and --files-keep.',
-    }
+    return obstacle && { ...obstacle, message: obstacle.message.slice(0, REASON_LENGTH_MAX) }
   }
 
   close(): void {
@@ -198,6 +201,7 @@ export class BucketService {
       surveyMs = time.refresh() - beganMs
       this.publish(pass)
       if (hasWork) await pass.work().finally(() => this.publish(pass))
+      await this.shared.watch(node.view.map.files!.address)
       this.moveFailure = failure
     } catch (error) {
       if (this.stopping.signal.aborted) return
@@ -229,6 +233,7 @@ export class BucketService {
       setting: () => node.view.map.files!,
       bucketAt: this.bucketAt,
       onFailed,
+      requireShared: (address) => this.shared.require(address),
       paced: async (kind, bytes, run) => {
         this.publish(pass)
         const beganMs = time.refresh()

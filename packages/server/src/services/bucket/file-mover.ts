@@ -23,8 +23,6 @@ import { type CopyFacts, copyAfter, fateOf, nextStep, type Step } from './copy-c
 
 /** An object is read back in parts of this size, so that it is not in memory twice. */
 const READ_BACK_BYTES = 4 * 1024 * 1024
-/** The time for one request with its repetitions. An object needs 140 KB a second. */
-const REQUEST_MS = 120_000
 
 export interface FileMoverParts {
   /** Its reads of chunks ask the bucket. */
@@ -109,7 +107,7 @@ export class FileMover {
     const bucket = this.parts.bucketAt(doomed.address)
     const chunks = chunksOf(doomed.size, doomed.chunkBytes)
     for (let chunk = 0; chunk < chunks; chunk += OBJECT_CHUNKS) {
-      await bucket.delete(objectOf(doomed, chunk), { signal, timeoutMs: REQUEST_MS })
+      await bucket.delete(objectOf(doomed, chunk), { signal })
     }
     await store.change([key], () => ({ changes: [{ key, value: null }], result: undefined }))
   }
@@ -162,7 +160,7 @@ export class FileMover {
     const bucket = this.parts.bucketAt(copy.address)
     const name = objectOf(copy, step.from)
     const bytes = await this.contentOf(upload, step)
-    await bucket.put(name, bytes, { signal: this.parts.signal, timeoutMs: REQUEST_MS })
+    await bucket.put(name, bytes, { signal: this.parts.signal })
     await this.readBack(bucket, name, bytes)
   }
 
@@ -172,7 +170,7 @@ export class FileMover {
     for (let offset = 0; offset < bytes.length; offset += READ_BACK_BYTES) {
       const written = bytes.subarray(offset, offset + READ_BACK_BYTES)
       const range = { offset, length: written.length }
-      const found = await bucket.get(name, { range, signal, timeoutMs: REQUEST_MS })
+      const found = await bucket.get(name, { range, signal })
       if (found?.equals(written)) continue
       const what = found === undefined ? 'does not find' : 'returns other bytes for'
       const message = `${bucket.address} ${what} ${name}, which was just written`

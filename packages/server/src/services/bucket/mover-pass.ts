@@ -18,6 +18,8 @@ const CURRENT_KEY_BYTES = COPIES_PREFIX.length + ID_BYTES
 export interface MoverPassParts extends FileMoverParts {
   /** Runs a step that handles this many bytes of chunks, and then pauses. */
   paced(kind: Step['kind'], bytes: number, run: () => Promise<boolean>): Promise<boolean>
+  /** See `SharedBucket.require`. */
+  requireShared(address: string): Promise<void>
   onFailed(error: CassioError, sha256: Buffer | undefined): void
 }
 
@@ -58,7 +60,13 @@ export class MoverPass {
     return this.walk(
       (upload) => this.settle(upload),
       async (copy, isDue) => {
-        if (isDue) await this.unlessBroken(copy.address, () => this.mover.dispose(copy))
+        if (!isDue) return
+        await this.unlessBroken(copy.address, async () => {
+          // On another server the deletes would succeed, and the objects would be forgotten.
+          const { address } = this.parts.setting()
+          if (copy.address === address) await this.parts.requireShared(address)
+          await this.mover.dispose(copy)
+        })
       },
     )
   }
@@ -115,8 +123,10 @@ export class MoverPass {
     if (from === to) return run()
     const { address, size, chunkBytes } = upload.copy!
     const bytes = Math.min(size, to * chunkBytes) - from * chunkBytes
-    const paced = () => this.parts.paced(kind, bytes, run)
-    if (kind === 'release') return paced()
+    const paced = async () => {
+      if (kind !== 'restore') await this.parts.requireShared(address)
+      return this.parts.paced(kind, bytes, run)
+    }
     try {
       return (await this.unlessBroken(address, paced)) ?? false
     } catch (error) {

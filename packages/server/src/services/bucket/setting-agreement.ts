@@ -11,16 +11,18 @@ import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
 import { agreedSetting, isSameSetting } from './copy-core'
+import { namesOf, type SharedBucket, withProbe } from './shared-bucket'
 
-/** The time for each request of a probe, and the pause after one that has failed. */
+/** The pause after a probe that has failed. */
 const PROBE_MS = 10_000
-const MEMBERS_NAMED_MAX = 5
+const SAME_FLAGS = 'Start all members with this version, and the same --files and --files-keep.'
 
 export interface SettingAgreementParts {
   /** The setting that this node's options ask for. */
   readonly wanted: FilesSetting
   readonly membership: Membership
   readonly loads: Pick<MemberLoads, 'of' | 'refresh'>
+  readonly shared: Pick<SharedBucket, 'require'>
   readonly signal: AbortSignal
   bucketAt(address: string): Bucket
 }
@@ -28,12 +30,14 @@ export interface SettingAgreementParts {
 /**
  * Brings this node's `--files` into the cluster map. A node offers its setting in its heartbeats
  * once it has written, read and deleted an object there. The leader of the voters changes the map
- * when all members are live and offer the same.
+ * when all members are live, offer the same, and reach the same bucket by it.
  */
 export class SettingAgreement {
   offer: FilesSetting | undefined
   /** Why this node cannot use the bucket that it was given. */
   failure: CassioError | undefined
+  /** Why this node, as the leader, has not proposed the setting that all members offer. */
+  private unshared: CassioError | undefined
   private isBusy = false
   private nextProbeAtMs = 0
 
@@ -53,20 +57,31 @@ export class SettingAgreement {
   }
 
   /** Says why the map does not have this node's setting; undefined if it has. */
-  obstacle(view: ClusterView): string | undefined {
+  obstacle(view: ClusterView): { readonly message: string; readonly advice: string } | undefined {
     const { wanted, membership } = this.parts
     if (isSameSetting(wanted, view.map.files)) return undefined
     const waits = `--files ${wanted.address} --files-keep ${formatDuration(wanted.keepMs)} is not in effect`
+    const because = (reason: string, advice = SAME_FLAGS) => ({
+      message: `${waits}: ${reason}`,
+      advice,
+    })
     try {
       membership.features.require(FeatureLevel.filesInBucket, 'files in a bucket')
     } catch (error) {
-      return `${waits}: ${(error as Error).message}`
+      return because((error as Error).message)
     }
     const others = view.everyone.filter((seat) => !isSameSetting(this.offerOf(view, seat), wanted))
-    if (others.length === 0) return `${waits}: the voters have no leader`
-    const names = others.slice(0, MEMBERS_NAMED_MAX).map((seat) => view.addressOf(seat))
-    if (others.length > names.length) names.push('…')
-    return `${waits}: these members are down, have other flags or cannot use the bucket: ${names.join(', ')}`
+    if (others.length > 0) {
+      const names = namesOf(view, others)
+      return because(`these members are down, have other flags or cannot use the bucket: ${names}`)
+    }
+    const { unshared } = this
+    return unshared !== undefined && membership.changes.authority.isLeader
+      ? because(unshared.message, unshared.advice)
+      : because(
+          "it waits for the voters' leader",
+          'See what the leader reports, or start the voters.',
+        )
   }
 
   private offerOf(view: ClusterView, seat: number): FilesSetting | undefined {
@@ -78,20 +93,9 @@ export class SettingAgreement {
   private async probe({ map, ownIndex }: ClusterView): Promise<void> {
     const { wanted, signal } = this.parts
     const name = `${map.clusterId}/probe-${map.seats[ownIndex]}`
-    const bytes = Buffer.from(name)
-    const options = { signal, timeoutMs: PROBE_MS }
     try {
       const bucket = this.parts.bucketAt(wanted.address)
-      await bucket.put(name, bytes, options)
-      const found = await bucket.get(name, options)
-      // Object Lock or a policy may forbid it. Files can be stored and read all the same.
-      await bucket.delete(name, options).catch(() => {})
-      if (!found?.equals(bytes)) {
-        throw new CassioError(
-          'CASSIO_CORRUPT',
-          `${wanted.address} does not return what it is given`,
-        )
-      }
+      await withProbe(bucket, name, Buffer.from(name), signal, async () => {})
       this.offer = wanted
       this.failure = undefined
     } catch (error) {
@@ -101,13 +105,21 @@ export class SettingAgreement {
   }
 
   private async propose(): Promise<void> {
-    const { membership, loads } = this.parts
+    const { membership, loads, shared } = this.parts
     if (!membership.features.has(FeatureLevel.filesInBucket)) return
     await loads.refresh()
     const view = membership.view!
     const offers = view.everyone.map((seat) => this.offerOf(view, seat))
     const agreed = agreedSetting(offers, view.map.files)
     if (agreed === undefined) return
+    this.unshared = await shared.require(agreed.address).then(
+      () => undefined,
+      (error: unknown) => {
+        if (error instanceof CassioError) return error
+        throw error
+      },
+    )
+    if (this.unshared !== undefined) return
     const files = { address: agreed.address, keepMs: agreed.keepMs }
     await membership.changes.authority.propose({ epoch: view.map.epoch, files })
   }

@@ -1,87 +1,7 @@
-import { createHash } from 'node:crypto'
-import { SimS3 } from '@cassiopeia/bucket'
-import type { CassioClient } from '@cassiopeia/client'
 import { httpCall } from '../../../../../test/sim/files/http-call'
-import type { NodeOptions, SimulatedCluster } from '../../../src'
-import { collect, connectClient, failure, withCluster } from '../../node/support'
+import { collect, failure } from '../../node/support'
 import { ask } from '../../protocols/http/http-client'
-
-const FILES = 's3://acme/files'
-const CHUNKS = Buffer.from('\xff\0cassiopeia-files\0c', 'latin1')
-/** Text, in twelve chunks of 64 KiB. */
-const CONTENT = Array.from({ length: 12_000 }, (_, i) => hashOf(`${i}`)).join('')
-const KEY = hashOf(CONTENT)
-
-function hashOf(text: string): string {
-  return createHash('sha256').update(text).digest('hex')
-}
-
-class World {
-  readonly s3: SimS3
-
-  constructor(
-    readonly cluster: SimulatedCluster,
-    readonly client: CassioClient,
-  ) {
-    this.s3 = new SimS3(cluster.simulation)
-    Object.assign(cluster.simulation.variables, this.s3.variables)
-  }
-
-  async restart(options: Partial<NodeOptions>, indexes?: number[]): Promise<void> {
-    for (const index of indexes ?? this.cluster.contactPoints.keys()) {
-      await this.cluster.run(this.cluster.restart(index, options))
-      await this.cluster.advance(2_000)
-    }
-  }
-
-  async until(isDone: () => boolean | Promise<boolean>): Promise<void> {
-    for (let seconds = 0; !(await isDone()); seconds += 2) {
-      if (seconds > 300) throw new Error(`not done: ${JSON.stringify(this.status.problems)}`)
-      await this.cluster.advance(2_000)
-    }
-  }
-
-  get status() {
-    return this.cluster.node(0).context.reports.status()
-  }
-
-  get problems(): string {
-    const found = this.status.problems!.filter(({ kind }) => kind === 'files')
-    return found.map(({ message }) => message).join('\n')
-  }
-
-  async chunks(): Promise<number> {
-    const keys = this.client.keys({ prefix: CHUNKS, keyEncoding: 'buffer' })
-    return (await this.cluster.run(collect(keys))).length
-  }
-
-  /** Uploads the file, and waits until it lies in the bucket. */
-  async moveOut(): Promise<void> {
-    await this.cluster.run(this.client.files.put(CONTENT))
-    await this.restart({ files: FILES, filesKeep: '5s' })
-    await this.until(() => this.status.files?.progress?.files === 1)
-  }
-
-  /** The SHA-256 of what the SDK reads. */
-  get(): Promise<string> {
-    return this.cluster.run(async () => {
-      const { content } = (await this.client.files.get(KEY))!
-      return hashOf(Buffer.concat(await collect<Buffer>(content)).toString())
-    })
-  }
-}
-
-function withWorld(
-  nodes: number,
-  body: (world: World) => Promise<void>,
-  node = {},
-): Promise<unknown> {
-  const options = { nodes, node: { valueBytesMax: 65_536, partitionBits: 10, ...node } }
-  return withCluster(options, async (cluster) => {
-    await body(new World(cluster, await connectClient(cluster)))
-    expect(cluster.fatalErrors).toEqual([])
-  })
-}
+import { CONTENT, FILES, hashOf, KEY, withWorld } from './bucket-world'
 
 describe('files in a bucket', () => {
   test('files in a bucket: out, read through all doors, deleted, and gone later', async () => {
@@ -160,6 +80,29 @@ describe('files in a bucket', () => {
       s3.faults = { errors: 0.2, lostAnswers: 0.1, delayMsMax: 500 }
       await world.until(() => world.status.files?.progress?.files === 2)
       expect([await world.chunks(), await world.get()]).toEqual([0, KEY])
+    })
+  })
+
+  test('files in a bucket: a slow link: an object takes over two minutes, and moves', async () => {
+    await withWorld(1, async (world) => {
+      world.s3.faults = { bytesPerSecond: CONTENT.length / 125 }
+      await world.moveOut()
+      expect([await world.chunks(), world.problems]).toEqual([0, ''])
+    })
+  })
+
+  test('files in a bucket: archived objects: the other files still return', async () => {
+    await withWorld(1, async (world) => {
+      const { cluster, client, s3 } = world
+      await world.moveOut()
+      for (const end of '123') await cluster.run(client.files.put(CONTENT + end))
+      await world.until(() => world.status.files?.progress?.files === 4)
+      // A pass meets files in the order of this list, and gives a bucket up after three failures.
+      const last = (await cluster.run(collect(client.files.list()))).at(-1)!.key
+      for (const [key, bytes] of s3.objects) if (hashOf(`${bytes}`) !== last) s3.archived.add(key)
+      await world.restart({ files: 'local' })
+      await world.until(async () => (await world.chunks()) === 12)
+      await world.until(() => world.problems.includes('InvalidObjectState'))
     })
   })
 

@@ -68,6 +68,7 @@ export class MoverWorld {
       signal: new AbortController().signal,
       setting: () => this.setting,
       bucketAt: (address) => this.bucketAt(address, gate),
+      requireShared: async () => {},
       paced: (_kind, _bytes, run) => run(),
       onFailed: ({ message }) => this.failures.push(message),
     })

@@ -102,6 +102,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'cut-release': 'peer',
   'tombstone-hold': 'peer',
   'knows-ca': 'peer',
+  'bucket-probe': 'peer',
   'repair-begin': 'peer',
   'repair-digests': 'peer',
   'repair-leaves': 'peer',
