@@ -7,6 +7,12 @@ export interface Progress {
 }
 
 const SHOW_EVERY_MS = 200
+/**
+ * The remaining time is shown once this share was done, or after this time. The first steps of a
+ * transfer say little about the rest.
+ */
+const ESTIMATE_SHARE_MIN = 0.05
+const ESTIMATE_AFTER_MS = 120_000
 
 /** Reports a transfer's progress a few times a second, with its rate and the remaining time. */
 export class ProgressMeter {
@@ -34,7 +40,8 @@ export class ProgressMeter {
     this.first ??= current
     const elapsedMs = Math.max(1, nowMs - this.startedMs)
     const done = (current.share ?? 0) - (this.first.share ?? 0)
-    const leftMs = done > 0 ? ((1 - current.share!) / done) * elapsedMs : undefined
+    const isKnown = done >= ESTIMATE_SHARE_MIN || (done > 0 && elapsedMs >= ESTIMATE_AFTER_MS)
+    const leftMs = isKnown ? ((1 - current.share!) / done) * elapsedMs : undefined
     this.show(current, ((current.keys - this.first.keys) / elapsedMs) * 1_000, leftMs)
   }
 }

@@ -21,6 +21,26 @@ describe('transfer: progress', () => {
     ])
   })
 
+  test('a slow beginning: has no time left, until a twentieth is done or two minutes have passed', () => {
+    const leftAt = (ms: number, share: number) => {
+      let nowMs = 1_000
+      const shown: (number | undefined)[] = []
+      const meter = new ProgressMeter(
+        () => nowMs,
+        (_, __, leftMs) => shown.push(leftMs && Math.round(leftMs)),
+      )
+      meter.update(() => ({ keys: 0, bytes: 0, share: 0 }))
+      nowMs += ms
+      meter.update(() => ({ keys: 1, bytes: 1, share }))
+      return shown[1]
+    }
+    expect([leftAt(5_000, 1e-4), leftAt(5_000, 0.05), leftAt(120_000, 0.01)]).toEqual([
+      undefined,
+      95_000,
+      11_880_000,
+    ])
+  })
+
   test('a pipe: has no bar and no time left', () => {
     expect(renderTransfer({ keys: 1, bytes: 10 }, 5, undefined)).toBe('1 key  5/s  10 B')
   })
