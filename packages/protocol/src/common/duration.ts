@@ -1,4 +1,11 @@
-export const UNIT_MS = Object.freeze({ ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 })
+export const UNIT_MS = Object.freeze({
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
+})
 export type DurationUnit = keyof typeof UNIT_MS
 
 /**
@@ -8,7 +15,7 @@ export type DurationUnit = keyof typeof UNIT_MS
  * @throws RangeError, which says what was expected.
  */
 export function parseDuration(text: string, minMs = 1): number {
-  const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/g)]
+  const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d|w)/g)]
   const ms = parts.reduce(
     (sum, part) => sum + Number(part[1]) * UNIT_MS[part[2] as DurationUnit],
     0,

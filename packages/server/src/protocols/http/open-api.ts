@@ -113,7 +113,7 @@ function schemaOf(parameter: Parameter): Schema {
 }
 
 /** The durations that `parseDuration` accepts. Their parts must not all be 0. */
-const DURATION = '^(?=.*[1-9])([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))+$'
+const DURATION = '^(?=.*[1-9])([0-9]+(\\.[0-9]+)?(ms|s|m|h|d|w))+$'
 
 const PROBLEM_CONTENT = Object.freeze({
   [PROBLEM_TYPE]: { $ref: '#/components/schemas/Problem' },
