@@ -178,6 +178,13 @@ groups:
             cassio status names the repository. See whether cassio backup runs, and read its output. If backups were
             ended on purpose, type cassio backup ADDRESS --stop.
 
+      - alert: CassiopeiaBackupIncomplete
+        expr: max(cassiopeia_problem_seconds{problem="backup-incomplete"}) > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: 'backups have been incomplete for {{ $value | humanizeDuration }}'
+          description: cassio status names the keyspaces and counts the files that the last backup lacks.
+
       - alert: CassiopeiaRestoreStalled
         expr: max(delta(cassiopeia_restore_done_ratio[15m])) == 0 and max(cassiopeia_restore_done_ratio)
         for: 15m

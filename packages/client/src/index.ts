@@ -113,6 +113,7 @@ export {
   type PlainConnections,
   type PlannedDatacenter,
   type PlannedMember,
+  type PointGaps,
   type Problem,
   type ProblemKind,
   type PurgeState,

@@ -43,6 +43,14 @@ export function summarise(status: NodeStatus): Summary {
   if (late.length > 0) {
     return { tone: 'warn', title: all, detail: `Backups to ${late.join(' and ')} are late.` }
   }
+  const incomplete = (status.backups ?? []).find(({ gaps }) => gaps !== undefined)
+  if (incomplete !== undefined) {
+    return {
+      tone: 'warn',
+      title: all,
+      detail: `The last backup to ${incomplete.to} is incomplete.`,
+    }
+  }
   if (move === null || move === undefined) return { tone: 'good', title: all }
   return { tone: 'good', title: all, detail: 'Data is moving between them.' }
 }

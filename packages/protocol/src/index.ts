@@ -304,6 +304,7 @@ export {
   COPY_KEY_PREFIX,
   FILE_KEY_PREFIX,
   HIDDEN_KEYS,
+  HISTORY_KEY_PREFIX,
   hiddenKeysOf,
   isHiddenCell,
   isOwnKey,
@@ -338,8 +339,10 @@ export { formatAddress, type HostPort, isLoopbackHost, parseAddress } from './cl
 export {
   BACKUP_TEXT_LENGTH_MAX,
   type ClusterBackups,
+  describeGaps,
   type HoldEnd,
   isClusterBackups,
+  type PointGaps,
   type RepositoryRecord,
   type RestoreRecord,
   type TombstoneHold,

@@ -1,6 +1,7 @@
 import {
   type BackupStatus,
   describeBlocker,
+  describeGaps,
   describeScheme,
   type FilesStatus,
   type HintStatus,
@@ -122,10 +123,17 @@ function renderFiles({ address, progress }: FilesStatus): string {
   return counts.length === 0 ? place : `${place}: ${counts.join(', ')}`
 }
 
-function renderBackup({ to, ageMs, everyMs, isLate }: BackupStatus, style: Style): string {
+function renderBackup(backup: BackupStatus, style: Style): string {
+  const { to, ageMs, everyMs, isLate, gaps, testAgeMs, testRestoreMs = 0 } = backup
   const age = ageMs === null ? 'none yet' : renderAge(ageMs)
+  const lacks = gaps ? `, ${style.red(`without ${describeGaps(gaps)}`)}` : ''
   const schedule = everyMs === null ? '' : `, due every ${formatDuration(everyMs)}`
-  return `last backup to ${renderMessage(to)}: ${isLate ? style.red(age) : age}${schedule}`
+  const line = `last backup to ${renderMessage(to)}: ${isLate ? style.red(age) : age}`
+  const test =
+    testAgeMs === undefined
+      ? ''
+      : `\n  last tested ${renderAge(testAgeMs)}: restored in ${formatDuration(testRestoreMs)}`
+  return line + lacks + schedule + test
 }
 
 function renderFeatureLevel(status: NodeStatus): string {

@@ -1,4 +1,9 @@
-import { COPY_KEY_PREFIX, FILE_KEY_PREFIX, OWN_KEY_PREFIX } from '../cells/hidden-keys'
+import {
+  COPY_KEY_PREFIX,
+  FILE_KEY_PREFIX,
+  HISTORY_KEY_PREFIX,
+  OWN_KEY_PREFIX,
+} from '../cells/hidden-keys'
 import { isKeyspaceKey, KEYSPACE_PREFIX_BYTES, keyspaceIdOfKey } from '../cells/keyspace-keys'
 import type { Category, GrantKind, User } from './cluster-access'
 import { beginsWith, PrefixSet } from './prefix-set'
@@ -48,7 +53,8 @@ const EVERY = PrefixSet.ALL.prefixes
  * 18 bytes, by the permissions for that keyspace's id.
  *
  * No grant of keys covers the cluster's own keys. Those of files need the abilities for files, and
- * all others are for the root user alone. So is writing a key with `COPY_KEY_PREFIX`.
+ * the history of backups needs 'backup'. All others are for the root user alone. So is writing a
+ * key with `COPY_KEY_PREFIX`.
  */
 export class Permissions {
   static readonly NONE = new Permissions(NOTHING)
@@ -230,6 +236,7 @@ export class Permissions {
       if (beginsWith(bytes, start, to, OWN_KEY_PREFIX)) return false
       return (keys === this.read ? own.read : own.write).has(bytes, start, to)
     }
+    if (beginsWith(bytes, from, to, HISTORY_KEY_PREFIX)) return this.has('backup')
     if (ofFiles === 'write-files' && beginsWith(bytes, from, to, COPY_KEY_PREFIX)) return false
     return beginsWith(bytes, from, to, FILE_KEY_PREFIX) && this.has(ofFiles)
   }

@@ -1,4 +1,4 @@
-import type { RestoreRecord } from '../cluster/cluster-backups'
+import type { PointGaps, RestoreRecord } from '../cluster/cluster-backups'
 
 /**
  * The control calls by which backups and restores report to the cluster. The leader of the voters
@@ -19,7 +19,11 @@ export type BackupReport =
       readonly takenAtMs?: number
       /** The interval of a schedule. Without it, a known schedule stays. */
       readonly everyMs?: number
+      /** What the new point lacks, if anything. It needs `FeatureLevel.backupHealth`. */
+      readonly gaps?: PointGaps
     }
+  /** A point was restored and compared. It needs `FeatureLevel.backupHealth`. */
+  | { readonly action: 'tested'; readonly to: string; readonly restoreMs: number }
   /** Ends the schedule of one repository, or of all. */
   | { readonly action: 'stop'; readonly to?: string }
 
@@ -33,7 +37,8 @@ export type RestoreReport =
       readonly after: string
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
-  | { readonly action: 'end'; readonly run: string }
+  /** Nodes up to 0.4.0 drop the position. */
+  | { readonly action: 'end'; readonly run: string; readonly position?: string }
   /** Forgets all unfinished restores. A run that still works on one fails at its next report. */
   | { readonly action: 'cancel' }
 
@@ -56,8 +61,14 @@ export interface BackupStatus {
   readonly ageMs: number | null
   /** The interval in milliseconds; null unless backups run on a schedule. */
   readonly everyMs: number | null
-  /** Whether three intervals have passed without a new point. */
+  /** Whether three intervals have passed without a new point, or its time is in the future. */
   readonly isLate: boolean
+  /** What the latest point lacks. Absent if it is complete. */
+  readonly gaps?: PointGaps
+  /** Milliseconds since `cassio backups --test` last succeeded. Absent if it never has. */
+  readonly testAgeMs?: number
+  /** How many milliseconds the restore of that test took. */
+  readonly testRestoreMs?: number
 }
 
 /** A full restore that has not ended. */

@@ -30,6 +30,11 @@ export interface CutParams {
   readonly to?: string | undefined
   /** Says that the client reads `CutAnswer.keyspaces`. Its backup would lack them otherwise. */
   readonly readsKeyspaces?: boolean | undefined
+  /**
+   * Leaves out the keyspaces that lack a quorum, except for keyspace 0 and those with these names.
+   * Without it, or below `FeatureLevel.backupHealth`, such a keyspace fails the cut.
+   */
+  readonly needsOnly?: readonly string[] | undefined
 }
 
 export interface CutAnswer {
@@ -42,6 +47,8 @@ export interface CutAnswer {
   readonly access?: Buffer
   /** The longest time for which a node that counts has held its writes. */
   readonly heldMs: number
+  /** The ids of all members. Nodes up to 0.4.0 do not send them. */
+  readonly members?: readonly string[]
   /** The nodes that count. */
   readonly nodes: readonly CutNode[]
   /** Which of them must be read for each partition of keyspace 0: see `encodeReadGroups`. */
@@ -53,6 +60,8 @@ export interface CutAnswer {
   readonly next: Buffer
   /** The other keyspaces by number, also dropped ones. Absent if there are none. */
   readonly keyspaces?: readonly CutKeyspace[]
+  /** The keyspaces that `needsOnly` has left out, without dropped ones. Absent if none. */
+  readonly lacking?: readonly Keyspace[]
   /** Set if most voters have not answered. They may have created keyspaces that the cut lacks. */
   readonly lacksVoters?: true
 }

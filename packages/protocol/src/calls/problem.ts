@@ -14,6 +14,7 @@ export type ProblemKind =
   | 'tls-off'
   | 'files'
   | 'backup-late'
+  | 'backup-incomplete'
   | 'restoring'
   | 'reserved-keys'
 

@@ -13,6 +13,11 @@ export const FILE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-files\0', '
  * name with their own credentials, so only root may write them.
  */
 export const COPY_KEY_PREFIX: Buffer = Buffer.concat([FILE_KEY_PREFIX, Buffer.from('b')])
+/**
+ * The prefix of the lists of the points that were taken of this cluster. They are hidden like the
+ * parts of files, and the grant `backup` covers them.
+ */
+export const HISTORY_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-history\0', 'latin1')
 /** The prefix of the records and heartbeats of leases. They are hidden like the parts of files. */
 export const LEASE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-leases\0', 'latin1')
 /** The prefix of the records of transactions. Scans leave them out, whatever their prefix. */

@@ -1,3 +1,5 @@
+import { KEYSPACES_MAX } from '../cells/keyspace-keys'
+
 /**
  * The part of the cluster map that says how old the backups are, and how far restores have come.
  * It is in the map and not in a key: every node knows it without a read, it survives restarts, and
@@ -45,6 +47,20 @@ export interface RepositoryRecord {
   readonly everyMs?: number
   /** When the schedule began. Absent without one. */
   readonly scheduledAtMs?: number
+  /** What the latest point lacks. Absent if it is complete. */
+  readonly gaps?: PointGaps
+  /** When `cassio backups --test` last succeeded. Absent before that. */
+  readonly testedAtMs?: number
+  /** How many milliseconds the restore of that test took. */
+  readonly testRestoreMs?: number
+}
+
+/** The data that a point lacks, although the cluster has it or should have it. */
+export interface PointGaps {
+  /** The names of the keyspaces of which too many replicas were down. */
+  readonly keyspaces: readonly string[]
+  /** The number of files that were damaged in the cluster. */
+  readonly files: number
 }
 
 /** One restore, across all runs that work on it. Times are milliseconds since the Unix epoch. */
@@ -63,7 +79,7 @@ export interface RestoreRecord {
   readonly activeAtMs: number
   /** How much is done, from 0 to 1. */
   readonly done: number
-  /** Where the next run continues. Nodes do not read it. */
+  /** Where the next run continues, and what was left out so far. Nodes do not read it. */
   readonly position: string
   /** Whether everything was restored. */
   readonly isEnded: boolean
@@ -101,10 +117,24 @@ function isTombstoneHold(given: unknown): boolean {
 }
 
 function isRepositoryRecord(given: unknown): boolean {
-  const { to, takenAtMs, everyMs, scheduledAtMs } = (given ?? {}) as Fields
+  const record = (given ?? {}) as Fields
+  const { to, takenAtMs, everyMs, scheduledAtMs, testedAtMs, testRestoreMs, gaps } = record
+  const times = [takenAtMs, everyMs, scheduledAtMs, testedAtMs, testRestoreMs]
   return (
     isBackupText(to) &&
-    [takenAtMs, everyMs, scheduledAtMs].every((ms) => ms === undefined || isMs(ms))
+    times.every((ms) => ms === undefined || isMs(ms)) &&
+    (gaps === undefined || arePointGaps(gaps))
+  )
+}
+
+function arePointGaps(given: unknown): boolean {
+  const { keyspaces, files } = (given ?? {}) as Fields
+  return (
+    Array.isArray(keyspaces) &&
+    keyspaces.every(isBackupText) &&
+    keyspaces.length <= KEYSPACES_MAX &&
+    Number.isSafeInteger(files) &&
+    (files as number) >= 0
   )
 }
 
@@ -123,4 +153,17 @@ function isRestoreRecord(given: unknown): boolean {
 
 function isMs(ms: unknown): boolean {
   return Number.isSafeInteger(ms) && (ms as number) > 0
+}
+
+/** A message names at most this many keyspaces. */
+const NAMES_MAX = 5
+
+/** Returns the object of a sentence, such as 'the keyspace cache and 2 damaged files'. */
+export function describeGaps({ keyspaces, files }: PointGaps): string {
+  const more = keyspaces.length > NAMES_MAX ? ` and ${keyspaces.length - NAMES_MAX} more` : ''
+  const names = keyspaces.slice(0, NAMES_MAX).join(', ') + more
+  return [
+    ...(keyspaces.length > 0 ? [`the keyspace${keyspaces.length > 1 ? 's' : ''} ${names}`] : []),
+    ...(files > 0 ? [`${files} damaged file${files > 1 ? 's' : ''}`] : []),
+  ].join(' and ')
 }

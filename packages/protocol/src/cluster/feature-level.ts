@@ -59,6 +59,10 @@ export const FeatureLevel = Object.freeze({
   traceStates: 6,
   /** Members prove that they reach the same bucket before a file leaves the replicas. */
   sharedBucket: 6,
+  /** The cluster remembers the points that were taken of it, so that a twin's are told apart. */
+  backupLineage: 6,
+  /** A point may lack keyspaces. The map says so, and when a backup was last tested. */
+  backupHealth: 6,
 })
 
 /** The highest level that this release supports. */

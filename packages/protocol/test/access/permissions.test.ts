@@ -60,6 +60,19 @@ describe(`permissions (seed ${SEED})`, () => {
     expect(files.within(FILE_KEY_PREFIX).mayRead(file)).toBe(false)
   })
 
+  it('permissions: the history of backups: only the grant backup covers it', () => {
+    const key = Buffer.from('\xff\0cassiopeia-history\0chain', 'latin1')
+    const mayUse = (kind: 'backup' | 'write' | 'files') => {
+      const permissions = Permissions.ofUser(userWith([{ kind, prefix: Buffer.alloc(0) }], []))
+      return [permissions.mayRead(key), permissions.mayWrite(key)].join()
+    }
+    expect((['backup', 'write', 'files'] as const).map(mayUse)).toEqual([
+      'true,true',
+      'false,false',
+      'false,false',
+    ])
+  })
+
   it('permissions: the grant backup: no cuts for a user whose reading is withheld', () => {
     const grants = [{ kind: 'backup', prefix: Buffer.alloc(0) }] as const
     const mayCut = (withheld: User['withheld']) =>

@@ -114,6 +114,12 @@ export class Stamper {
     return problem?.refuses === 'all' ? clockError(problem, this.ports.clock.wallMs()) : undefined
   }
 
+  /** Whether the wall clock is wrong, or has jumped and no other node has confirmed it since. */
+  isWallClockInDoubt(): boolean {
+    this.compareClocks()
+    return this.clockProblem !== undefined || this.isUnconfirmed()
+  }
+
   /** Whether another node serves nothing because its clock is wrong, as far as this node knows. */
   hasWrongClock(peer: string): boolean {
     return this.options.clockWatch.isWrong(peer)

@@ -1,12 +1,14 @@
 import {
   type BackupStatus,
   type ClusterBackups,
+  describeGaps,
   formatDuration,
   type NodeStatus,
   RESTORE_SILENCE_MS,
   type RepositoryRecord,
   type RestoreStatus,
 } from '@cassiopeia/protocol'
+import { isInFuture } from '../members/edit-backups'
 import type { Finding } from './own-problems'
 
 /** Backups are late after this many intervals. One failed or slow backup is no cause for alarm. */
@@ -25,27 +27,41 @@ export function backupStatus(
   return { ...(backups.length > 0 && { backups }), ...(restore && { restore }) }
 }
 
-/** Finds late backups and an unfinished restore. Their durations outlast restarts. Pure. */
+/** Finds late and incomplete backups, and an unfinished restore. Pure. */
 export function findBackupProblems(state: ClusterBackups | undefined, wallMs: number): Finding[] {
   if (state === undefined) return []
-  const late = state.repositories.filter((record) => lateMs(record, wallMs) > 0)
+  const late = state.repositories.filter((record) => isLate(record, wallMs))
+  const incomplete = state.repositories.filter(({ gaps }) => gaps !== undefined)
   const restore = restoreOf(state, wallMs)
   return [
     ...(late.length > 0 ? [lateBackups(late, wallMs)] : []),
+    ...(incomplete.length > 0 ? [incompleteBackups(incomplete)] : []),
     ...(restore ? [unfinished(restore)] : []),
   ]
+}
+
+/** A time in the future says nothing about the age of the backups, and must not end the alarm. */
+function isLate(record: RepositoryRecord, wallMs: number): boolean {
+  return isInFuture(record.takenAtMs ?? record.scheduledAtMs, wallMs) || lateMs(record, wallMs) > 0
 }
 
 /** How long the backups have been late; at most 0 if they are not. */
 function lateMs({ takenAtMs, everyMs, scheduledAtMs }: RepositoryRecord, wallMs: number): number {
   if (everyMs === undefined) return 0
-  return wallMs - Math.max(takenAtMs ?? 0, scheduledAtMs ?? 0) - INTERVALS_LATE * everyMs
+  const times = [takenAtMs, scheduledAtMs].filter((ms) => !isInFuture(ms, wallMs))
+  const lastMs = Math.max(0, ...times.map((ms) => ms ?? 0))
+  return lastMs === 0 ? 0 : wallMs - lastMs - INTERVALS_LATE * everyMs
 }
 
 function statusOf(record: RepositoryRecord, wallMs: number): BackupStatus {
-  const { to, takenAtMs = null, everyMs = null } = record
+  const { to, takenAtMs = null, everyMs = null, gaps, testedAtMs, testRestoreMs = 0 } = record
   const ageMs = takenAtMs === null ? null : msSince(takenAtMs, wallMs)
-  return { to, takenAtMs, ageMs, everyMs, isLate: lateMs(record, wallMs) > 0 }
+  const isTested = testedAtMs !== undefined && !isInFuture(testedAtMs, wallMs)
+  return {
+    ...{ to, takenAtMs, ageMs, everyMs, isLate: isLate(record, wallMs) },
+    ...(gaps && { gaps }),
+    ...(isTested && { testAgeMs: msSince(testedAtMs, wallMs), testRestoreMs }),
+  }
 }
 
 function restoreOf({ fullRestore }: ClusterBackups, wallMs: number): RestoreStatus | undefined {
@@ -58,20 +74,40 @@ function restoreOf({ fullRestore }: ClusterBackups, wallMs: number): RestoreStat
 /** One problem names all late repositories, since a kind occurs once for each node. */
 function lateBackups(late: readonly RepositoryRecord[], wallMs: number): Finding {
   const sentences = late.map(({ to, takenAtMs, everyMs }) => {
+    if (isInFuture(takenAtMs, wallMs)) {
+      const ahead = formatDuration(takenAtMs! - wallMs)
+      return `a wrong clock has dated the last backup to ${to} ${ahead} ahead`
+    }
     const last =
       takenAtMs === undefined
         ? `no backup to ${to} has succeeded`
         : `the last backup to ${to} is ${formatDuration(msSince(takenAtMs, wallMs))} old`
     return `${last}, and one is due every ${formatDuration(everyMs!)}`
   })
+  // The duration outlasts restarts, unless no time in the record can be trusted.
+  const sinceMs = Math.round(Math.max(...late.map((record) => lateMs(record, wallMs))))
   return {
     kind: 'backup-late',
     node: '',
-    sinceMs: Math.round(Math.max(...late.map((record) => lateMs(record, wallMs)))),
+    ...(sinceMs > 0 && { sinceMs }),
     message: sentences.join('; '),
     advice:
       'See whether cassio backup runs, and read its output. If backups were ended on purpose, ' +
       `type: cassio backup ${late[0]!.to} --stop`,
+  }
+}
+
+function incompleteBackups(records: readonly RepositoryRecord[]): Finding {
+  const sentences = records.map(
+    ({ to, gaps }) => `the last backup to ${to} lacks ${describeGaps(gaps!)}`,
+  )
+  return {
+    kind: 'backup-incomplete',
+    node: '',
+    message: sentences.join('; '),
+    advice:
+      'Start the nodes that are down, and put or delete the damaged files, which cassio backup ' +
+      'names. The next backup is then complete.',
   }
 }
 

@@ -12,8 +12,17 @@ import {
  * Applies the reports of backups and restores to their part of the cluster map. Pure.
  *
  * A report may arrive twice, or after a later one. So the time of the latest point never falls, a
- * run begins only after the run that it has seen, and an ended restore stays ended.
+ * run begins only after the run that it has seen, and an ended restore stays ended. Only a time in
+ * the future is replaced by an earlier one, since a wrong clock has given it.
  */
+
+/** The clocks of a cluster differ by less than this, unless one is wrong. */
+const CLOCKS_APART_MS_MAX = 600_000
+
+/** Whether a record's time is from a clock that was far ahead. */
+export function isInFuture(atMs: number | undefined, nowMs: number): boolean {
+  return atMs !== undefined && atMs > nowMs + CLOCKS_APART_MS_MAX
+}
 
 /** The most repositories in the map. Beyond it, the oldest one without a schedule is forgotten. */
 export const REPOSITORIES_MAX = 8
@@ -32,16 +41,34 @@ export function withBackupReport(
   nowMs: number,
 ): ClusterBackups {
   const { repositories } = before
-  if (report.action === 'stop') return checked(before, stopped(repositories, report.to))
+  if (report.action === 'stop') {
+    if (report.to !== undefined) checkIsKnown(repositories, report.to)
+    return edited(before, report.to, (record) => {
+      const { everyMs: _, scheduledAtMs: __, gaps: ___, takenAtMs, ...rest } = record
+      return takenAtMs === undefined || isInFuture(takenAtMs, nowMs) ? rest : { ...rest, takenAtMs }
+    })
+  }
+  if (report.action === 'tested') {
+    checkIsKnown(repositories, report.to)
+    const test = { testedAtMs: nowMs, testRestoreMs: report.restoreMs ?? 0 }
+    return edited(before, report.to, (record) => ({ ...record, ...test }))
+  }
   if (report.action !== 'report') throw malformed()
-  const { to, takenAtMs, everyMs } = report
+  const { to, takenAtMs, everyMs, gaps } = report
   const known = repositories.find((each) => each.to === to)
-  const isNewer = takenAtMs !== undefined && !(takenAtMs <= (known?.takenAtMs ?? -1))
+  const past = (ms: number | undefined) => (isInFuture(ms, nowMs) ? undefined : ms)
+  const isNewer = takenAtMs !== undefined && !(takenAtMs <= (past(known?.takenAtMs) ?? -1))
+  const { gaps: _, ...withoutGaps } = known ?? { to }
   const record: RepositoryRecord = {
-    ...(known ?? { to }),
-    ...(isNewer && { takenAtMs }),
+    ...(isNewer
+      ? {
+          ...withoutGaps,
+          takenAtMs,
+          ...(gaps && { gaps: { keyspaces: gaps.keyspaces, files: gaps.files } }),
+        }
+      : (known ?? { to })),
     // A runner that starts again and again must not put off the alarm each time.
-    ...(everyMs !== undefined && { everyMs, scheduledAtMs: known?.scheduledAtMs ?? nowMs }),
+    ...(everyMs !== undefined && { everyMs, scheduledAtMs: past(known?.scheduledAtMs) ?? nowMs }),
   }
   const others = known ? repositories : [...withSpace(repositories), record]
   return checked(before, { repositories: others.map((each) => (each.to === to ? record : each)) })
@@ -68,7 +95,7 @@ export function withRestoreReport(
   if (known.isEnded) return before
   const progress =
     report.action === 'end'
-      ? { done: 1, position: '', isEnded: true }
+      ? { done: 1, position: report.position ?? '', isEnded: true }
       : { done: report.done, position: report.position }
   return checked(before, { [slot]: { ...known, ...progress, activeAtMs: nowMs } })
 }
@@ -92,22 +119,24 @@ function begun(
   return checked(before, { [slot]: record })
 }
 
-function stopped(
-  repositories: readonly RepositoryRecord[],
+function checkIsKnown(repositories: readonly RepositoryRecord[], to: string): void {
+  if (repositories.some((each) => each.to === to)) return
+  const known = repositories.map((each) => each.to).join(', ')
+  const message = `the cluster knows of no backups to ${String(to).slice(0, 200)}`
+  const advice = known === '' ? 'It expects none.' : `It knows these addresses: ${known}`
+  throw new CassioError('CASSIO_REFUSED', message, { advice })
+}
+
+/** Changes the record of one repository, or without an address those of all. */
+function edited(
+  before: ClusterBackups,
   to: string | undefined,
-): Partial<ClusterBackups> {
-  if (to !== undefined && !repositories.some((each) => each.to === to)) {
-    const known = repositories.map((each) => each.to).join(', ')
-    const message = `the cluster knows of no backups to ${String(to).slice(0, 200)}`
-    const advice = known === '' ? 'It expects none.' : `It knows these addresses: ${known}`
-    throw new CassioError('CASSIO_REFUSED', message, { advice })
-  }
-  return {
-    repositories: repositories.map((record) => {
-      const { everyMs: _, scheduledAtMs: __, ...unscheduled } = record
-      return to === undefined || record.to === to ? unscheduled : record
-    }),
-  }
+  change: (record: RepositoryRecord) => RepositoryRecord,
+): ClusterBackups {
+  const repositories = before.repositories.map((record) =>
+    to === undefined || record.to === to ? change(record) : record,
+  )
+  return checked(before, { repositories })
 }
 
 function withSpace(repositories: readonly RepositoryRecord[]): readonly RepositoryRecord[] {

@@ -303,6 +303,9 @@ export class MembersService {
       access: (call) => this.access(call, deadlineMs),
       'keyspace-edit': (call) => this.editKeyspaces(call, deadlineMs),
       'backup-report': async (call) => {
+        if (call?.action === 'tested' || (call?.action === 'report' && call.gaps !== undefined)) {
+          this.parts.membership.features.require(FeatureLevel.backupHealth, 'this report')
+        }
         return { epoch: (await this.editBackups(withBackupReport, call)).epoch }
       },
       'restore-report': (call) => this.editBackups(withRestoreReport, call),

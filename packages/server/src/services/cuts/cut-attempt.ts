@@ -1,5 +1,11 @@
 import type { Timers } from '@cassiopeia/env'
-import { CassioError, type Keyspace, type NodeCause, type ReadGroup } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type Keyspace,
+  keyspaceNumber,
+  type NodeCause,
+  type ReadGroup,
+} from '@cassiopeia/protocol'
 import { type ClusterView, downCause, type Row } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
 import { votersOf } from '../../cluster/topology/voters'
@@ -25,6 +31,7 @@ export interface CutAttemptParts {
   readonly membership: Membership
   readonly timers: Timers
   readonly peerAt: (seat: number) => CutPeer
+  /** @throws CassioError CASSIO_UNAVAILABLE if the clock may be wrong. */
   readonly wallMs: () => number
 }
 
@@ -46,8 +53,10 @@ export interface ValidCut extends HeldBlock {
   readonly takenAtMs: number
   /** By seat. */
   readonly nodes: ReadonlyMap<number, HeldNode>
-  /** The other keyspaces, also dropped ones: their records may decide about locks elsewhere. */
+  /** The other keyspaces, also dropped ones. */
   readonly keyspaces: readonly (HeldBlock & { readonly keyspace: Keyspace })[]
+  /** See `CutAnswer`. */
+  readonly lacking: readonly Keyspace[]
   /** See `CutAnswer`. Only with datacenters can most voters be away while all homes answer. */
   readonly lacksVoters: boolean
 }
@@ -63,15 +72,22 @@ export interface ValidCut extends HeldBlock {
  * 4. **Judge**, by `cut-quorum.ts`. The keyspaces must have been the same all the time, so that no
  *    row or proof of one is taken for that of another with its number.
  *
+ * A keyspace that the caller does not need is left out if it lacks a quorum in step 1. No other
+ * keyspace depends on it: a transaction across keyspaces has its record in keyspace 0.
+ *
  * A node does this and not the client, whose distance and pauses would make the holds longer.
  */
 export class CutAttempt {
   /** Why nodes do not count, by seat. */
   private readonly causes = new Map<number, NodeCause>()
+  /** The ids of the keyspaces that are left out. */
+  private lacking: ReadonlySet<number> = new Set()
 
+  /** @param needsOnly See `CutParams`. */
   constructor(
     private readonly parts: CutAttemptParts,
     private readonly id: string,
+    private readonly needsOnly?: readonly string[],
   ) {}
 
   private get view(): ClusterView {
@@ -88,7 +104,7 @@ export class CutAttempt {
     const keyspacesBefore = keyspacesText(this.view)
     const prepared = await this.prepare(to)
     const before = this.view
-    const counting = before.hasDatacenters ? countingSeats(before.allRows) : prepared
+    const counting = before.hasDatacenters ? countingSeats(this.neededRows) : prepared
     const seats = [...prepared.keys()].filter((seat) => counting.has(seat))
     const longerMs = roundTripMs(before, seats)
     const hold = (peer: CutPeer) => peer.hold({ id, to, longerMs })
@@ -104,7 +120,7 @@ export class CutAttempt {
       throw this.failure('a keyspace was created or dropped meanwhile', 'Try again.')
     }
     const groups = this.judge(0, [view, before], nodes)
-    const keyspaces = (view.map.keyspaces ?? []).map((keyspace) => ({
+    const keyspaces = this.neededKeyspaces.map((keyspace) => ({
       keyspace,
       groups: this.judge(keyspace.id, [view, before], nodes),
       provenMs: oldestProofIn(keyspace.id, before, prepared),
@@ -113,7 +129,31 @@ export class CutAttempt {
     const voters = votersOf(before.map)
     const answered = voters.filter((voter) => prepared.has(before.seatOf(voter)))
     const lacksVoters = before.hasDatacenters && 2 * answered.length <= voters.length
-    return { takenAtMs, nodes, groups, provenMs, keyspaces, lacksVoters }
+    const lacking = (view.map.keyspaces ?? []).filter(
+      (each) => this.lacking.has(each.id) && !each.isDropped,
+    )
+    return { takenAtMs, nodes, groups, provenMs, keyspaces, lacking, lacksVoters }
+  }
+
+  private get neededKeyspaces(): readonly Keyspace[] {
+    return (this.view.map.keyspaces ?? []).filter(({ id }) => !this.lacking.has(id))
+  }
+
+  private get neededRows(): readonly Row[] {
+    const { view } = this
+    if (this.lacking.size === 0) return view.allRows
+    const ids = [0, ...this.neededKeyspaces.map(({ id }) => id)]
+    return ids.flatMap((id) => view.rowsOfBlock(keyspaceNumber(id)))
+  }
+
+  /** Leaves out the keyspaces that are not needed, and have no quorum among these nodes. */
+  private settleFor(counts: (seat: number) => boolean): void {
+    const { view, needsOnly } = this
+    if (needsOnly === undefined) return
+    const lacks = ({ id, name, isDropped }: Keyspace) =>
+      (isDropped || !needsOnly.includes(name)) &&
+      view.rowsOfBlock(keyspaceNumber(id)).some((row) => !readGroupsOf(row, counts))
+    this.lacking = new Set(view.map.keyspaces?.filter(lacks).map(({ id }) => id))
   }
 
   private async prepare(to: string | undefined): Promise<ReadonlyMap<number, Prepared>> {
@@ -122,6 +162,7 @@ export class CutAttempt {
     for (const seat of view.everyone) {
       if (!live.includes(seat)) this.causes.set(seat, downCause(view, seat))
     }
+    this.settleFor((seat) => live.includes(seat))
     const prepare = (peer: CutPeer) => peer.prepare({ epoch: view.map.epoch, to })
     const prepared = await this.step(live, prepare, PREPARE_GRACE_MS, SLOW_STEP_MS)
     // A node that will not be held may know of a new keyspace, whose home is elsewhere.
@@ -130,6 +171,7 @@ export class CutAttempt {
     if (this.view.map.epoch < latest) {
       throw this.failure('this node has an old cluster map', 'See cassio status.')
     }
+    this.settleFor((seat) => prepared.has(seat))
     if (!this.isEnough(prepared)) throw this.tooFew('are ready', prepared)
     return prepared
   }
@@ -186,7 +228,7 @@ export class CutAttempt {
   }
 
   private readonly isEnough = (seats: ReadonlyMap<number, unknown>): boolean =>
-    this.view.allRows.every((row) => readGroupsOf(row, (seat) => seats.has(seat)) !== undefined)
+    this.neededRows.every((row) => readGroupsOf(row, (seat) => seats.has(seat)) !== undefined)
 
   private readonly onError = (seat: number, error: Error): void => {
     if (this.causes.has(seat)) return
@@ -197,7 +239,7 @@ export class CutAttempt {
   private tooFew(what: string, seats: ReadonlyMap<number, unknown>): CassioError {
     const { view } = this
     const lacks = (at: number) => !readGroupsOf(view.rowOf(at), (seat) => seats.has(seat))
-    const names = (view.map.keyspaces ?? [])
+    const names = this.neededKeyspaces
       .filter(({ id }) => partitionsOf(view, id).some(lacks))
       .map(({ name, isDropped }) => (isDropped ? `${name} (dropped, but not purged)` : name))
     const where = names.length === 0 ? '' : `, in these keyspaces: ${names.join(', ')}`

@@ -15,6 +15,7 @@ import {
   type ReadGroup,
   storedAccess,
 } from '@cassiopeia/protocol'
+import type { Stamper } from '../../base/clock/stamper'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import { audited } from '../../cluster/access/access-calls'
@@ -42,6 +43,7 @@ export interface CutServiceParts extends CutReplicaParts {
   readonly members: MembersService
   readonly calls: PeerCalls
   readonly time: LoopTime
+  readonly stamper: Pick<Stamper, 'isWallClockInDoubt' | 'hasWrongClock'>
   readonly ports: Pick<Ports, 'timers' | 'tuning' | 'random' | 'clock' | 'logger'>
 }
 
@@ -83,7 +85,7 @@ export class CutService {
   }
 
   private audit(params: CutParams, login: Login): Promise<CutAnswer> {
-    const { since, to } = checked(params)
+    const { since, to, needsOnly } = checked(params)
     this.parts.membership.features.require(FeatureLevel.cuts, 'backups')
     const hasKeyspaces = this.view.map.keyspaces?.some(({ isDropped }) => !isDropped)
     if (to !== undefined && hasKeyspaces && params.readsKeyspaces !== true) {
@@ -93,16 +95,12 @@ export class CutService {
       })
     }
     const what = to === undefined ? 'cut' : `cut for ${JSON.stringify(to)}`
-    return audited(login, what, this.cut({ since, to }))
+    return audited(login, what, this.cut({ since, to, needsOnly }))
   }
 
-  /** A node outside the homes lets one in a home lead, so that its distance lengthens no hold. */
   private async cut(params: CutParams): Promise<CutAnswer> {
     const { view } = this
-    if (!view.hasDatacenters) return this.lead(params)
-    const live = [...countingSeats(view.allRows)].filter((seat) => view.isLive(seat))
-    const peers = live.every((seat) => view.isRemote(seat)) ? live.map((at) => view.peers[at]!) : []
-    const [nearest] = peers.sort((a, b) => a.latencyMs - b.latencyMs)
+    const nearest = this.otherLeader()
     const answer = (await (nearest === undefined
       ? this.lead(params)
       : this.parts.calls.call(nearest, 'cut-lead', params, LEAD_MS))) as CutAnswer
@@ -112,15 +110,46 @@ export class CutService {
     return { ...answer, nodes }
   }
 
-  private async lead({ since, to }: CutParams): Promise<CutAnswer> {
+  /**
+   * Returns the node that leads in place of this one, if any. A node outside the homes lets one in
+   * a home lead, so that its distance lengthens no hold. A node with a wrong clock cannot lead.
+   */
+  private otherLeader() {
+    const { view } = this
+    const { stamper } = this.parts
+    const isInDoubt = stamper.isWallClockInDoubt()
+    if (!view.hasDatacenters && !isInDoubt) return undefined
+    const live = [...countingSeats(view.allRows)].filter((seat) => view.isLive(seat))
+    if (!isInDoubt && !live.every((seat) => view.isRemote(seat))) return undefined
+    return live
+      .flatMap((seat) => (seat === view.ownIndex ? [] : (view.peers[seat] ?? [])))
+      .filter(({ name }) => !stamper.hasWrongClock(name))
+      .sort((a, b) => a.latencyMs - b.latencyMs)[0]
+  }
+
+  /**
+   * The time of a point decides what `--at` restores and what `--keep` deletes.
+   * @throws CassioError CASSIO_UNAVAILABLE unless the other nodes agree with this node's clock.
+   */
+  private readonly confirmedWallMs = (): number => {
+    const { stamper, ports } = this.parts
+    if (!stamper.isWallClockInDoubt()) return ports.clock.wallMs()
+    const message = "no cut was made: the other nodes do not confirm this node's clock"
+    throw new CassioError('CASSIO_UNAVAILABLE', message, { advice: 'See cassio status.' })
+  }
+
+  private async lead({ since, to, needsOnly }: CutParams): Promise<CutAnswer> {
     const { membership, ports } = this.parts
+    this.confirmedWallMs()
     if (to !== undefined && !activeHolds(this.view.map).some((hold) => hold.to === to)) {
       await this.editHolds({ action: 'begin', to })
     }
     const id = Buffer.from(ports.random.bytes(ID_BYTES)).toString('hex')
     const { peerAt } = this
-    const parts = { membership, timers: ports.timers, peerAt, wallMs: () => ports.clock.wallMs() }
-    const cut = await new CutAttempt(parts, id).run(to).catch((error) => {
+    const parts = { membership, timers: ports.timers, peerAt, wallMs: this.confirmedWallMs }
+    const mayLack = featureLevelOf(this.view.map) >= FeatureLevel.backupHealth
+    const attempt = new CutAttempt(parts, id, mayLack ? needsOnly : undefined)
+    const cut = await attempt.run(to).catch((error) => {
       void this.keep({ id, isEnd: true })
       throw error
     })
@@ -170,12 +199,14 @@ export class CutService {
       takenAtMs: cut.takenAtMs,
       ...(access && { access: pack(storedAccess(access)) }),
       heldMs: Math.max(...[...cut.nodes.values()].map(({ heldMs }) => heldMs)),
+      members: view.map.members.map((member) => member.id),
       nodes: held.map((seat) => ({ id: seats[seat]!, address: view.addressOf(seat) })),
       groups,
       aboveMs: plan.base?.sinceMs ?? -1,
       ...(plan.fullBecause !== undefined && { fullBecause: plan.fullBecause }),
       next: encodeBase(plan.next),
       ...(keyspaces.length > 0 && { keyspaces }),
+      ...(cut.lacking.length > 0 && { lacking: cut.lacking }),
       ...(cut.lacksVoters && { lacksVoters: true }),
     }
   }
@@ -235,12 +266,13 @@ export class CutService {
   }
 }
 
-function checked({ since, to }: CutParams): CutParams {
+function checked({ since, to, needsOnly }: CutParams): CutParams {
   const isName = typeof to === 'string' && to.length <= BACKUP_TEXT_LENGTH_MAX
   if (!(to === undefined || isName) || !(since === undefined || Buffer.isBuffer(since))) {
     throw malformed()
   }
-  return { since, to }
+  if (needsOnly !== undefined && !Array.isArray(needsOnly)) throw malformed()
+  return { since, to, needsOnly }
 }
 
 function malformed(): CassioError {

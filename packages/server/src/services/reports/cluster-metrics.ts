@@ -12,8 +12,11 @@ function samplesByPeer(
     .map((member) => ({ labels: { peer: member.address }, value: read(member) }))
 }
 
-function secondsByRepository(status: NodeStatus, field: 'ageMs' | 'everyMs'): readonly Sample[] {
-  return (status.backups ?? []).flatMap(({ to, [field]: ms }) =>
+function secondsByRepository(
+  status: NodeStatus,
+  field: 'ageMs' | 'everyMs' | 'testAgeMs',
+): readonly Sample[] {
+  return (status.backups ?? []).flatMap(({ to, [field]: ms = null }) =>
     ms === null ? [] : [{ labels: { repository: to }, value: ms / 1000 }],
   )
 }
@@ -200,6 +203,11 @@ export const CLUSTER_METRICS: readonly Metric[] = [
     'cassiopeia_backup_interval_seconds',
     'Interval of the backups to a repository; absent unless they run on a schedule.',
     ({ status }) => secondsByRepository(status, 'everyMs'),
+  ),
+  gauge(
+    'cassiopeia_backup_test_age_seconds',
+    'Time since `cassio backups --test` last succeeded for a repository; absent before that.',
+    ({ status }) => secondsByRepository(status, 'testAgeMs'),
   ),
   gauge(
     'cassiopeia_restore_done_ratio',

@@ -49,6 +49,35 @@ describe('reports of backups', () => {
     )
   })
 
+  test('a time from a clock that was a year ahead: raises the alarm, and the next point replaces it', () => {
+    const state = after({ to: 'a', everyMs: 2_000, takenAtMs: 365 * 86_400_000 })
+    expect(findBackupProblems(state, 2_000)[0]!.message).toMatch(/^a wrong clock has dated/)
+    const next = withBackupReport(state, { action: 'report', to: 'a', takenAtMs: 2_000 }, 2_000)
+    expect([kindsAt(next, 8_000), kindsAt(next, 8_001)]).toEqual([[], ['backup-late']])
+    expect(kindsAt(withBackupReport(state, { action: 'stop' }, 2_000), 2_000)).toEqual([])
+  })
+
+  test('an incomplete point: is a problem until a later one is complete, or until --stop', () => {
+    const gaps = { keyspaces: ['cache'], files: 2 }
+    const partial = { to: 'a', takenAtMs: 900, gaps }
+    const state = after(partial, { to: 'a', takenAtMs: 800 }, { to: 'a', everyMs: 9_000 })
+    expect(findBackupProblems(state, 3_000)).toMatchObject([
+      { message: 'the last backup to a lacks the keyspace cache and 2 damaged files' },
+    ])
+    expect(kindsAt(after(partial, { to: 'a', takenAtMs: 1_900 }, partial), 3_000)).toEqual([])
+    expect(kindsAt(withBackupReport(state, { action: 'stop' }, 3_000), 3_000)).toEqual([])
+  })
+
+  test('a test: outlasts later points, and is refused for an unknown address', () => {
+    const tested = { action: 'tested', to: 'a', restoreMs: 70 } as const
+    const state = withBackupReport(after({ to: 'a', takenAtMs: 900 }), tested, 2_000)
+    const later = withBackupReport(state, { action: 'report', to: 'a', takenAtMs: 2_900 }, 3_000)
+    expect(backupStatus(later, 5_000).backups).toMatchObject([
+      { testAgeMs: 3_000, testRestoreMs: 70 },
+    ])
+    expect(() => withBackupReport(NO_BACKUPS, tested, 1)).toThrow('knows of no backups to a')
+  })
+
   test('two repositories: a backup to one does not hide that the other is late', () => {
     const state = after({ to: 'a', everyMs: 10, takenAtMs: 1 }, { to: 'b', takenAtMs: 2_000 })
     expect(backupStatus(state, 2_000).backups!.map(({ isLate }) => isLate)).toEqual([true, false])
@@ -102,6 +131,8 @@ test(`reports with random fields: are refused, or give a state that maps can hol
   const valid = [
     { action: 'report', to: 'a', takenAtMs: 5, everyMs: 5 },
     { action: 'stop', to: 'a' },
+    { action: 'report', to: 'b', takenAtMs: 6, gaps: { keyspaces: ['c'], files: 0 } },
+    { action: 'tested', to: 'a', restoreMs: 5 },
   ]
   const restores = [begin('A'), { action: 'progress', run: 'A', done: 1, position: '' }]
   let state = NO_BACKUPS

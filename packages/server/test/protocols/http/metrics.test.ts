@@ -103,6 +103,7 @@ describe('http: metrics', () => {
         'cassiopeia_repair_unverified_seconds',
         'cassiopeia_backup_age_seconds',
         'cassiopeia_backup_interval_seconds',
+        'cassiopeia_backup_test_age_seconds',
         'cassiopeia_restore_done_ratio',
         'cassiopeia_leases_held',
         'cassiopeia_leases_overdue',
