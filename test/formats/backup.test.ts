@@ -3,6 +3,8 @@ import { join } from 'node:path'
 import { cellKey, cellValue, isTombstone, unpackCells } from '@cassiopeia/protocol'
 import { choosePoint } from '../../packages/backup/src'
 import { decodeManifest } from '../../packages/backup/src/repository/manifest'
+import { parsePointName } from '../../packages/backup/src/repository/names'
+import { hasNoted } from '../../packages/backup/src/runner/history'
 import { all, joined, KEY, World } from '../../packages/backup/test/runner/world'
 
 /** The objects of two repositories in Base64: a full backup with a file, and an increment. */
@@ -51,4 +53,25 @@ test('formats: backup, version 1: a manifest with keyspaces has their settings',
 test('formats: backup, version 1: a manifest of one keyspace names it', () => {
   const bytes = readFileSync(join(__dirname, 'backup-1-only.bin'))
   expect(decodeManifest(bytes, 'manifest').only).toBe('shop')
+})
+
+test('formats: backup, version 1: a manifest of level 6 has its lineage, and what it lacks', () => {
+  const bytes = readFileSync(join(__dirname, 'backup-1-lineage.bin'))
+  expect(decodeManifest(bytes, 'manifest')).toMatchObject({
+    lineage: { nodes: [['a', '10.0.0.1:9000']], members: ['a', 'b'] },
+    lacking: [{ name: 'cache', id: 257, replicationFactor: 1 }],
+    ...{ damagedFileCount: 2, clockAheadMs: -3_600_000 },
+  })
+})
+
+test("formats: the cluster's history of a chain: is read", async () => {
+  const point = parsePointName(
+    'id.2/000001-20261218T163000.250Z-5f3a9c01/000001-20261218T163500.000Z-0badcafe',
+  )!
+  const key = Buffer.from(
+    '\xff\0cassiopeia-history\x00000001-20261218T163000.250Z-5f3a9c01',
+    'latin1',
+  )
+  const get = async (given: Buffer) => (given.equals(key) ? '11223344 0badcafe' : undefined)
+  expect(await hasNoted({ get } as never, point)).toBe(true)
 })

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type ClusterMap, decodeMapChange } from '@cassiopeia/protocol'
-import { parsePosition } from '../../packages/backup/src/restore/restore-record'
+import { formatPosition, parsePosition } from '../../packages/backup/src/restore/restore-record'
 
 /** A change of the cluster map in hex, as the first version with restores wrote it. Keep it. */
 const FIXTURE = JSON.parse(readFileSync(join(__dirname, 'restore.json'), 'utf8'))
@@ -25,4 +25,10 @@ test('formats: the position of a restore into keyspaces: is read', () => {
     after: undefined,
     keyspaces: { ids: 'fedcba9876543210', created: [2] },
   })
+})
+
+test('formats: the position of a restore that has left something out: is read and written', () => {
+  const text = '["0123456789abcdef",true,0,null,null,[],3]'
+  expect(parsePosition(text)).toMatchObject({ keyspaces: undefined, gaps: 3 })
+  expect(formatPosition(parsePosition(text))).toBe(text)
 })

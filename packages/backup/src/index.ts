@@ -13,22 +13,41 @@ export { InFlightCalls, keyId } from './copy/in-flight-calls'
 export { retried } from './copy/retried'
 export * from './cut/cut'
 export { type CutPorts, takeCut } from './cut/take-cut'
-export { choosePoint, matchingClusters, type PointChoice } from './repository/choose-point'
-export type { PointName } from './repository/names'
+export {
+  choosePoint,
+  labelOf,
+  matchingLines,
+  type PointChoice,
+  pointIn,
+} from './repository/choose-point'
+export { DamagedObject } from './repository/errors'
+export { InPlaceCheck, type InPlaceReport } from './repository/files-in-place'
+export { gapsOf } from './repository/manifest'
+export { type PointName, parseLineName } from './repository/names'
 export { openPoint } from './repository/open-point'
 export { Repository } from './repository/repository'
 export * from './repository/saved-point'
 export { type CheckedPoint, checkPoints } from './repository/verify'
-export type { Changes, Counts } from './restore/changes'
-export { type Replicas, savedKeyspace } from './restore/plan-keyspaces'
+export { type Changes, type Counts, isComplete } from './restore/changes'
+export type { Fit, Replicas } from './restore/fit-replicas'
+export { savedKeyspace } from './restore/plan-keyspaces'
+export { isGivenUp, type LineFacts } from './restore/propose-line'
+export { RepositorySource } from './restore/repository-source'
 export type { RestoreOptions, RestoreResult, RestoreSource } from './restore/restore'
+export type { Proposal, RestorePlan } from './restore/restore-plan'
+export type { TestResult } from './restore/test-point'
 export { ClientCluster } from './runner/client-cluster'
+export { LineFinder } from './runner/lineage'
 export type { BackupProgress } from './runner/point-writer'
-export { Runner, type SavedBackup } from './runner/runner'
+export { CLOCKS_AGREE_MS, Runner, type RunOptions, type SavedBackup } from './runner/runner'
 export { runSchedule } from './runner/schedule'
-export { reportBackup, stopBackups } from './state/backup-state'
+export { reportBackup, reportTest, stopBackups } from './state/backup-state'
 
 /** Loads the restore, which exports, imports and backups do not need. */
 export function loadRestore(): typeof import('./restore/restore') {
   return require('./restore/restore') as typeof import('./restore/restore')
+}
+
+export function loadTest(): typeof import('./restore/test-point') {
+  return require('./restore/test-point') as typeof import('./restore/test-point')
 }

@@ -1,6 +1,9 @@
 import { cellSize, withoutRecord } from '@cassiopeia/protocol'
 import { LockResolver } from '../../../packages/backup/src/cells/lock-resolver'
 import { PinnedNodes } from '../../../packages/backup/src/cut/pinned-nodes'
+import { ReaderMark } from '../../../packages/backup/src/repository/reader-mark'
+import { LineFinder } from '../../../packages/backup/src/runner/lineage'
+import { Stamper } from '../../../packages/server/src/base/clock/stamper'
 import { HeldTombstones } from '../../../packages/server/src/replication/replica/held-tombstones'
 import { CutAttempt } from '../../../packages/server/src/services/cuts/cut-attempt'
 import { Pins } from '../../../packages/storage/src/engine/pins/pins'
@@ -82,6 +85,34 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     seedsMax: 12,
     rules: MISSING,
     plant: () => replace(HeldTombstones, 'limit', () => (proofs) => proofs),
+  },
+  {
+    name: 'a runner takes every point with its cluster id for its own',
+    rig: 'tests',
+    suites: ['packages/backup/test/runner/lineage'],
+    tests: 'a stale twin',
+    plant: () => replace(LineFinder, 'isOwn', () => async () => true),
+  },
+  {
+    name: "a runner does not look for a twin's points when it writes its manifest",
+    rig: 'tests',
+    suites: ['packages/backup/test/runner/lineage'],
+    tests: 'during any request',
+    plant: () => replace(LineFinder, 'checkStillOwn', () => async () => {}),
+  },
+  {
+    name: 'a node with a wrong clock dates a cut',
+    rig: 'tests',
+    suites: ['packages/backup/test/runner/worst-day.slow'],
+    tests: 'ms off',
+    plant: () => replace(Stamper, 'isWallClockInDoubt', () => () => false),
+  },
+  {
+    name: 'a restore does not mark the chain that it reads',
+    rig: 'tests',
+    suites: ['packages/backup/test/repository/retention.slow'],
+    tests: 'is being restored',
+    plant: () => replace(ReaderMark, 'renew', () => async () => {}),
   },
   {
     name: 'a store does not end a hold whose release is lost',

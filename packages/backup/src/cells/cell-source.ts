@@ -58,6 +58,8 @@ export interface Moment {
   readonly access?: Buffer | undefined
   /** The keyspaces besides keyspace 0 that were not dropped, by number. */
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
+  /** The keyspaces that were not read, because too many of their replicas were down. */
+  readonly lacking?: readonly Keyspace[] | undefined
   /** The name of the only keyspace that was read. Absent if all were, with keyspace 0. */
   readonly only?: string | undefined
 }
@@ -66,4 +68,12 @@ export interface Moment {
 export interface SavedKeyspace extends Keyspace {
   /** Whether the cut has all its cells. Its cells in earlier points of a chain then do not count. */
   readonly isWhole: boolean
+}
+
+/** The nodes behind a cut. They tell the lines of twins apart. */
+export interface Lineage {
+  /** The id and the address of each node that was held. */
+  readonly nodes: readonly (readonly [id: string, address: string])[]
+  /** The ids of all members. */
+  readonly members: readonly string[]
 }

@@ -30,6 +30,7 @@ import { formatPosition, lastKeyOf, offsetAfter, type Position, parsePosition } 
 import { orderOfFileCell, UploadJoin } from './saved-files'
 import { CellKey, collectionPart } from './saved-key'
 import { addSessions, LEASE_RECORDS, type Sessions } from './sessions'
+import { isSqlDeletion, isSqlKey } from './sql-deletions'
 
 /**
  * Turns cells into what users have stored, in two passes.
@@ -131,7 +132,7 @@ class ContentsReader {
     }
     if (prefix !== undefined && !hasPrefix(cells, at, prefix)) return false
     if (isExpired(cells, at, nowMs)) {
-      if (leftOut !== undefined) leftOut.expired += 1
+      if (leftOut !== undefined && !isSqlMark(new CellKey(cells, at))) leftOut.expired += 1
     } else if (isSerial(cells, at) && serialStateOf(cells, at).owner === 'lease') {
       if (leftOut !== undefined) leftOut.leased += 1
     } else if (cellKind(cells, at) === HEADER_KIND) this.defer(orderOfHeader(cells, at), cells, at)
@@ -201,6 +202,11 @@ class ContentsReader {
     if (isListed && leftOut !== undefined) leftOut.leased += 1
     return isListed
   }
+}
+
+/** Its user has deleted the key, so nothing of the user's is left out with it. */
+function isSqlMark(saved: SavedKey): boolean {
+  return isSqlKey(saved.key) && isSqlDeletion(saved)
 }
 
 function hasFence(cells: Buffer, at: number): boolean {

@@ -1,4 +1,4 @@
-import type { CellSource, Moment, SavedKeyspace } from '../cells/cell-source'
+import type { CellSource, Lineage, Moment, SavedKeyspace } from '../cells/cell-source'
 
 /**
  * The pinned stores of a cluster at one moment, read from a quorum of each partition's replicas.
@@ -19,6 +19,7 @@ export interface Cut extends CellSource, Moment {
    * process. Failed attempts, and nodes that ended their holds themselves, are not included.
    */
   readonly heldMs: number
+  readonly lineage: Lineage
   /** Whether most voters were away. They may have created keyspaces that the cut lacks. */
   readonly lacksVoters?: boolean | undefined
   /** Ends the pins. It may be called twice, and never rejects. */
@@ -32,6 +33,11 @@ export interface CutOptions {
   readonly continued?: readonly Pick<SavedKeyspace, 'id'>[] | undefined
   /** Reads only the keyspace with this name, and no users. */
   readonly only?: string | undefined
+  /**
+   * Leaves out the keyspaces that lack a quorum, except for the default one and `only`. `lacking`
+   * names them.
+   */
+  readonly mayLackKeyspaces?: boolean | undefined
   /**
    * The address of the repository for whose next increment the cluster keeps its tombstones. An
    * export needs none.

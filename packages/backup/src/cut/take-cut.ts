@@ -5,12 +5,19 @@ import {
   type CutAnswer,
   decodeReadGroups,
   type ErrorCode,
+  type Keyspace,
   keyspaceByName,
   keyspaceNumber,
   PIN_IDLE_MS,
   type ReadGroup,
 } from '@cassiopeia/protocol'
-import type { CellPage, CellSource, CellsOptions, SavedKeyspace } from '../cells/cell-source'
+import type {
+  CellPage,
+  CellSource,
+  CellsOptions,
+  Lineage,
+  SavedKeyspace,
+} from '../cells/cell-source'
 import { pagesIn, recordsFor } from '../cells/keyspace-cells'
 import { type Control, controlOf } from '../common/control'
 import type { Cut, CutOptions } from './cut'
@@ -19,6 +26,8 @@ import { PinnedNodes } from './pinned-nodes'
 
 /** A cut is given up after this many attempts, which take about ten seconds. */
 export const CUT_ATTEMPTS_MAX = 12
+/** A keyspace is left out only after this many attempts, since its nodes may just be busy. */
+const COMPLETE_ATTEMPTS = 4
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 2_000
 /** A node may wait for a flush before it is held, and for the voters before and after. */
@@ -50,11 +59,13 @@ export async function takeCut(
   ports: CutPorts,
   options: CutOptions = {},
 ): Promise<Cut> {
-  const { since, keepsTombstonesFor: to, signal } = options
-  const params = { since, to, readsKeyspaces: true }
+  const { since, keepsTombstonesFor: to, only, mayLackKeyspaces, signal } = options
   const calls = new CutCalls(controlOf(client), ports, signal)
   try {
     for (let attempt = 1; ; attempt += 1) {
+      const mayLack = mayLackKeyspaces && (only !== undefined || attempt > COMPLETE_ATTEMPTS)
+      const needsOnly = mayLack ? [only ?? []].flat() : undefined
+      const params = { since, to, readsKeyspaces: true, needsOnly }
       try {
         return new PinnedCut(await calls.call('cut', params, CUT_TIMEOUT_MS), calls, options)
       } catch (error) {
@@ -135,6 +146,8 @@ class PinnedCut implements Cut {
   readonly access: Buffer | undefined
   readonly keyspaces: readonly SavedKeyspace[]
   readonly only: string | undefined
+  readonly lacking: readonly Keyspace[] | undefined
+  readonly lineage: Lineage
   readonly lacksVoters: boolean
   readonly isIncrement: boolean
   readonly fullBecause: string | undefined
@@ -161,6 +174,9 @@ class PinnedCut implements Cut {
     this.takenAtMs = answer.takenAtMs
     this.access = only === undefined ? answer.access : undefined
     this.only = only
+    this.lacking = only === undefined ? answer.lacking : undefined
+    const nodes = answer.nodes.map((node) => [node.id, node.address] as const)
+    this.lineage = { nodes, members: answer.members ?? [] }
     this.lacksVoters = answer.lacksVoters === true
     const { keyspaces = [] } = answer
     const known = { keyspaces: keyspaces.map(({ keyspace }) => keyspace) }
@@ -177,7 +193,7 @@ class PinnedCut implements Cut {
       ...[first].filter(isRead),
       ...others.map(({ keyspace, aboveMs }) => ({ id: keyspace.id, aboveMs })),
     ]
-    // A lock may depend on a record in a dropped keyspace. Records are few, so all are read.
+    // Records are few, so those of all keyspaces are read.
     const records = [first, ...keyspaces.map(({ keyspace }) => ({ id: keyspace.id, aboveMs: -1 }))]
     const whole = (blocks: Block[]) => blocks.map((block) => ({ ...block, aboveMs: -1 }))
     this.whole = this.sourceOf(whole(records), whole(cells))

@@ -100,8 +100,8 @@ export function addFiles(files: Map<string, SavedFile>, later: readonly SavedFil
 }
 
 /** @throws CassioError CASSIO_CORRUPT if a segment is missing, or has another size. */
-export function checkSegments(cluster: string, file: SavedFile, sizes: Sizes): void {
-  for (const { name, bytes } of segmentsOf(cluster, file)) checkSize(name, bytes, sizes)
+export function checkSegments(line: string, file: SavedFile, sizes: Sizes): void {
+  for (const { name, bytes } of segmentsOf(line, file)) checkSize(name, bytes, sizes)
 }
 
 function checkPacks(point: string, { packs }: Manifest, sizes: Sizes): void {

@@ -1,42 +1,46 @@
 import { formatTime } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { type PointName, parsePointName } from './names'
+import { type PointName, parseLineName, parsePointName } from './names'
 import type { Repository } from './repository'
 
 export interface PointChoice {
-  /** A cluster's id, or its beginning. It is needed if the repository has several clusters. */
+  /** See `matchingLines`. It is needed if the repository has several lines. */
   readonly cluster?: string | undefined
   /** Chooses the last point that was taken at this time or earlier. Default: the latest. */
   readonly atMs?: number | undefined
-  /** CLUSTER/CHAIN/POINT, in place of the other fields. */
+  /** LINE/CHAIN/POINT, in place of the other fields. */
   readonly name?: string | undefined
 }
 
 /** @throws CassioError CASSIO_INVALID, which says what the repository has instead. */
 export async function choosePoint(
   repository: Repository,
-  { cluster: wanted, atMs, name }: PointChoice = {},
+  { cluster, atMs, name }: PointChoice = {},
 ): Promise<PointName> {
   if (name !== undefined) return pointByName(repository, name)
-  const clusters = await matchingClusters(repository, wanted)
-  if (clusters.length > 1) {
-    const message = `${repository.address} has backups of ${await describe(repository, clusters)}`
+  const lines = await matchingLines(repository, cluster)
+  if (lines.length > 1) {
+    const message = `${repository.address} has backups of ${await describe(repository, lines)}`
     throw new CassioError('CASSIO_INVALID', message, { advice: 'Choose one with --cluster ID.' })
   }
-  const cluster = clusters[0]!
-  if (atMs !== undefined) return pointAt(repository, cluster, atMs)
-  const point = await repository.latestPoint(cluster)
-  if (point === undefined) throw noBackups(repository)
-  return point
+  return pointIn(repository, lines[0]!, atMs)
 }
 
-/** Goes by the times alone: a point of a clock that was set back must not hide the earlier ones. */
-async function pointAt(repository: Repository, cluster: string, atMs: number): Promise<PointName> {
-  const points = (await repository.points(cluster)).sort((a, b) => a.takenAtMs - b.takenAtMs)
+/**
+ * Returns the latest point of a line, or the last one up to a time. That goes by the times alone: a
+ * point of a clock that was set back must not hide the earlier ones.
+ * @throws CassioError CASSIO_INVALID.
+ */
+export async function pointIn(
+  repository: Repository,
+  line: string,
+  atMs: number | undefined,
+): Promise<PointName> {
+  if (atMs === undefined) return (await repository.latestPoint(line)) ?? noBackups(repository)
+  const points = (await repository.points(line)).sort((a, b) => a.takenAtMs - b.takenAtMs)
   const point = points.filter(({ takenAtMs }) => takenAtMs <= atMs).at(-1)
   if (point !== undefined) return point
-  const [oldest] = points
-  if (oldest === undefined) throw noBackups(repository)
+  const oldest = points[0] ?? noBackups(repository)
   const message =
     `${repository.address} has no point from ${formatTime(atMs)} or earlier; ` +
     `the oldest is from ${formatTime(oldest.takenAtMs)}`
@@ -44,37 +48,52 @@ async function pointAt(repository: Repository, cluster: string, atMs: number): P
 }
 
 /**
- * The clusters of the repository whose id begins with `wanted`.
- * @throws CassioError CASSIO_INVALID if there is none.
+ * @param wanted The beginning of a cluster's id. With .1, .2 or so on it means one of its lines.
+ * @throws CassioError CASSIO_INVALID if no line matches.
  */
-export async function matchingClusters(repository: Repository, wanted = ''): Promise<string[]> {
-  const all = await repository.clusters()
-  if (all.length === 0) throw noBackups(repository)
-  const matching = all.filter((id) => id.startsWith(wanted.toLowerCase()))
+export async function matchingLines(repository: Repository, wanted = ''): Promise<string[]> {
+  const all = await repository.lines()
+  if (all.length === 0) noBackups(repository)
+  const { clusterId: start, number } = parseLineName(wanted.toLowerCase())
+  const matching = all.filter((line) => {
+    const each = parseLineName(line)
+    return each.clusterId.startsWith(start) && (each.number === number || !wanted.includes('.'))
+  })
   if (matching.length > 0) return matching
   const others = await describe(repository, all)
   const message = `${repository.address} has no backup of cluster ${wanted}, but of ${others}`
   throw new CassioError('CASSIO_INVALID', message, { advice: 'Correct --cluster.' })
 }
 
+/** The value of `--cluster` that means just this one of `all` lines. Pure. */
+export function labelOf(line: string, all: readonly string[], digits?: number): string {
+  const { clusterId, number } = parseLineName(line)
+  const isAlone = all.every((each) => each === line || parseLineName(each).clusterId !== clusterId)
+  return clusterId.slice(0, digits) + (isAlone && number === 1 ? '' : `.${number}`)
+}
+
+/** Only an unfinished restore asks for a point by its name. */
 async function pointByName(repository: Repository, name: string): Promise<PointName> {
   const point = parsePointName(name)
   const listing = point && (await repository.listChain(point.chain))
   if (listing?.points.some((each) => each.name === name)) return point!
-  const advice = 'cassio backups ADDRESS lists the points.'
+  const advice =
+    'If --keep has deleted it, type cassio restore --cancel, and restore another point with ' +
+    '--at. cassio backups ADDRESS lists them.'
   throw new CassioError('CASSIO_INVALID', `${repository.address} has no point ${name}`, { advice })
 }
 
-async function describe(repository: Repository, clusters: readonly string[]): Promise<string> {
+async function describe(repository: Repository, lines: readonly string[]): Promise<string> {
   const parts: string[] = []
-  for (const id of clusters) {
-    const latest = await repository.latestPoint(id)
-    if (latest !== undefined) parts.push(`cluster ${id} (until ${formatTime(latest.takenAtMs)})`)
+  for (const line of lines) {
+    const latest = await repository.latestPoint(line)
+    if (latest === undefined) continue
+    parts.push(`cluster ${labelOf(line, lines)} (until ${formatTime(latest.takenAtMs)})`)
   }
   return parts.join(' and ')
 }
 
-function noBackups({ address }: Repository): CassioError {
+function noBackups({ address }: Repository): never {
   const advice = 'Give the same address as to cassio backup.'
-  return new CassioError('CASSIO_INVALID', `${address} has no backups`, { advice })
+  throw new CassioError('CASSIO_INVALID', `${address} has no backups`, { advice })
 }

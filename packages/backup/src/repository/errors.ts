@@ -1,13 +1,21 @@
 import { CassioError } from '@cassiopeia/protocol'
 
 const DAMAGE_ADVICE =
-  'cassio backups ADDRESS --verify shows which points are intact. ' +
-  'cassio backup ADDRESS --full saves everything anew.'
+  'cassio backups ADDRESS --verify shows which points are intact. Restore one of those with --at.'
+
+/** An object of a repository is missing, changed or swapped. */
+export class DamagedObject extends CassioError {
+  constructor(
+    readonly object: string,
+    fault: string,
+  ) {
+    super('CASSIO_CORRUPT', `the backup is damaged: ${object} ${fault}`, { advice: DAMAGE_ADVICE })
+  }
+}
 
 /** @param fault Completes a sentence about the object, such as 'is missing'. */
 export function damaged(name: string, fault: string): CassioError {
-  const message = `the backup is damaged: ${name} ${fault}`
-  return new CassioError('CASSIO_CORRUPT', message, { advice: DAMAGE_ADVICE })
+  return new DamagedObject(name, fault)
 }
 
 export function isDamage(error: unknown): error is CassioError {
@@ -24,4 +32,10 @@ export class WrongKey extends CassioError {
 /** Whether the error is about one point, so that others may still be read. */
 export function isUnreadable(error: unknown): error is CassioError {
   return isDamage(error) || error instanceof WrongKey
+}
+
+/** For `catch`. @throws any other error. */
+export function undefinedIfUnreadable(error: unknown): undefined {
+  if (isUnreadable(error)) return undefined
+  throw error
 }

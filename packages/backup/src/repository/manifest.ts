@@ -1,5 +1,5 @@
-import { isKeyspaceList, pack, unpack } from '@cassiopeia/protocol'
-import type { Moment, SavedKeyspace } from '../cells/cell-source'
+import { isKeyspaceList, type PointGaps, pack, unpack } from '@cassiopeia/protocol'
+import type { Lineage, Moment, SavedKeyspace } from '../cells/cell-source'
 import { damaged } from './errors'
 import { STREAMS, type Stream } from './names'
 
@@ -22,6 +22,12 @@ export interface Manifest extends Moment {
   readonly fileBytes: number
   /** Those that `--files-in-place` leaves in the cluster's own bucket. */
   readonly inPlaceCount: number
+  /** The files that the point lacks, because they were damaged in the cluster. Absent if none. */
+  readonly damagedFileCount?: number | undefined
+  /** Present if the cluster has noted the point in its history: see `runner/lineage.ts`. */
+  readonly lineage?: Lineage | undefined
+  /** How far the cluster's clock was ahead of the runner's. Absent if the two agreed. */
+  readonly clockAheadMs?: number | undefined
   readonly packs: Readonly<Record<Stream, readonly PackEntry[]>>
 }
 
@@ -55,12 +61,21 @@ const FIELDS: Readonly<Record<Exclude<keyof Manifest, 'packs'>, Check>> = Object
   fileCount: isCount,
   fileBytes: isCount,
   inPlaceCount: isCount,
+  damagedFileCount: (value) => value === undefined || isCount(value),
+  lacking: (value) => value === undefined || isKeyspaceList(value),
+  lineage: (value) => value === undefined || isLineage(value),
+  clockAheadMs: (value) => value === undefined || Number.isSafeInteger(value),
 })
 const PACK_FIELDS = Object.freeze([isBytes, isCount, isCount, isCount])
 
 function isSavedKeyspaces(value: unknown): boolean {
   const hasFlag = (each: Partial<SavedKeyspace>) => typeof each.isWhole === 'boolean'
   return isKeyspaceList(value) && value.every(hasFlag)
+}
+
+function isLineage(value: unknown): boolean {
+  const { nodes, members } = Object(value) as Partial<Lineage>
+  return isTable(nodes, [isText, isText]) && Array.isArray(members) && members.every(isText)
 }
 
 export function encodeManifest(manifest: Manifest): Buffer {
@@ -112,4 +127,10 @@ export function isTable<Row>(rows: unknown, columns: readonly Check[]): rows is 
 /** The size of a point's packs in the bucket. */
 export function packBytesOf({ packs }: Manifest): number {
   return STREAMS.flatMap((stream) => packs[stream]).reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+/** What a point has lacked from the beginning; undefined if it is complete. */
+export function gapsOf({ lacking = [], damagedFileCount = 0 }: Manifest): PointGaps | undefined {
+  if (lacking.length + damagedFileCount === 0) return undefined
+  return { keyspaces: lacking.map(({ name }) => name), files: damagedFileCount }
 }

@@ -3,9 +3,13 @@ import type { Random } from '@cassiopeia/env'
 /**
  * The names in a repository. Pure.
  *
- *     CLUSTER/CHAIN/POINT/manifest
- *     CLUSTER/CHAIN/POINT/cells-000000
- *     CLUSTER/uploads/UPLOAD/000000-COPY
+ *     LINE/CHAIN/POINT/manifest
+ *     LINE/CHAIN/POINT/cells-000000
+ *     LINE/CHAIN/reading-LABEL
+ *     LINE/uploads/UPLOAD/000000-COPY
+ *
+ * A line is a series of points, each of which has the earlier ones in its past. LINE is the
+ * cluster's id. Further lines of one cluster end with .2, .3 and so on: see `runner/lineage.ts`.
  *
  * CHAIN and POINT are labels such as 000012-20261218T163000.250Z-5f3a9c01. The number orders them,
  * also if the cluster's clock was set back. The random end keeps two runners from writing one name.
@@ -21,13 +25,13 @@ export interface Label {
 }
 
 export interface ChainName extends Label {
-  readonly cluster: string
+  readonly line: string
 }
 
 /** Its `number` is 0 for the full backup, and one more than its parent's for an increment. */
 export interface PointName extends Label {
-  readonly cluster: string
-  /** CLUSTER/CHAIN. */
+  readonly line: string
+  /** LINE/CHAIN. */
   readonly chain: string
 }
 
@@ -39,13 +43,22 @@ export const COPY_ID_BYTES = 4
 const LABEL = /^(\d{6,12})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z-[\da-f]{8}$/
 const SEGMENT = /^[^/]+\/uploads\/([\da-f]{32})\/(\d{6,12})-([\da-f]{8})$/
 
+export function lineName(clusterId: string, number: number): string {
+  return number === 1 ? clusterId : `${clusterId}.${number}`
+}
+
+export function parseLineName(line: string): { clusterId: string; number: number } {
+  const [, clusterId = line, number = 1] = /^(.*)\.([1-9]\d{0,5})$/s.exec(line) ?? []
+  return { clusterId, number: Number(number) }
+}
+
 export function newChainName(
-  cluster: string,
+  line: string,
   number: number,
   takenAtMs: number,
   random: Random,
 ): ChainName {
-  return parseChainName(`${cluster}/${newLabel(number, takenAtMs, random)}`)!
+  return parseChainName(`${line}/${newLabel(number, takenAtMs, random)}`)!
 }
 
 export function newPointName(
@@ -58,20 +71,20 @@ export function newPointName(
 }
 
 export function parseChainName(name: string): ChainName | undefined {
-  const [cluster, label, ...rest] = name.split('/')
+  const [line, label, ...rest] = name.split('/')
   const parsed = parseLabel(label ?? '')
-  if (!cluster || parsed === undefined || rest.length > 0) return undefined
-  return { name, cluster, ...parsed }
+  if (!line || parsed === undefined || rest.length > 0) return undefined
+  return { name, line, ...parsed }
 }
 
 export function parsePointName(name: string): PointName | undefined {
   const slashAt = name.lastIndexOf('/')
   const chain = parseChainName(name.slice(0, Math.max(0, slashAt)))
   const parsed = parseLabel(name.slice(slashAt + 1))
-  return chain && parsed && { name, cluster: chain.cluster, chain: chain.name, ...parsed }
+  return chain && parsed && { name, line: chain.line, chain: chain.name, ...parsed }
 }
 
-/** Orders the chains of a cluster, or the points of a chain, from the oldest. */
+/** Orders the chains of a line, or the points of a chain, from the oldest. */
 export function byAge(a: Label, b: Label): number {
   return a.number - b.number || (a.name < b.name ? -1 : Number(a.name > b.name))
 }
@@ -84,8 +97,8 @@ export function packName(point: string, stream: Stream, number: number): string 
   return `${point}/${stream}-${digits(number)}`
 }
 
-export function uploadsFolder(cluster: string): string {
-  return `${cluster}/uploads/`
+export function uploadsFolder(line: string): string {
+  return `${line}/uploads/`
 }
 
 /** A part of a large file. `upload` and `copy` are hexadecimal. */
@@ -95,13 +108,28 @@ export interface SegmentName {
   readonly copy: string
 }
 
-export function segmentName(cluster: string, { upload, number, copy }: SegmentName): string {
-  return `${uploadsFolder(cluster)}${upload}/${digits(number)}-${copy}`
+export function segmentName(line: string, { upload, number, copy }: SegmentName): string {
+  return `${uploadsFolder(line)}${upload}/${digits(number)}-${copy}`
 }
 
 export function parseSegmentName(name: string): SegmentName | undefined {
   const [, upload, number, copy] = SEGMENT.exec(name) ?? []
   return upload === undefined ? undefined : { upload, number: Number(number), copy: copy! }
+}
+
+/** An empty object that keeps retention away from a chain: see `reader-mark.ts`. */
+export interface MarkName {
+  readonly name: string
+  readonly writtenAtMs: number
+}
+
+export function newMarkName(chain: string, nowMs: number, random: Random): string {
+  return `${chain}/reading-${newLabel(0, nowMs, random)}`
+}
+
+export function parseMarkName(name: string): MarkName | undefined {
+  const parsed = parseLabel(/^[^/]+\/[^/]+\/reading-([^/]+)$/.exec(name)?.[1] ?? '')
+  return parsed && { name, writtenAtMs: parsed.takenAtMs }
 }
 
 function newLabel(number: number, takenAtMs: number, random: Random): string {

@@ -22,14 +22,14 @@ import type { SavedPoint } from './saved-point'
  */
 export async function openPoint(
   repository: Repository,
-  { name, chain, cluster }: PointName,
+  { name, chain, line }: PointName,
   scratch: Scratch,
 ): Promise<SavedPoint> {
   const path = (await Chain.load(repository, chain)).pathTo(name)
   const files = await filesOf(repository, path)
   if (files.size > 0) {
-    const sizes = await repository.listSegments(cluster)
-    for (const file of files.values()) checkSegments(cluster, file, sizes)
+    const sizes = await repository.listSegments(line)
+    for (const file of files.values()) checkSegments(line, file, sizes)
   }
   const manifests = path.map(({ manifest }) => manifest)
   const last = manifests.at(-1)!
@@ -44,6 +44,8 @@ export async function openPoint(
   const hasFile = (upload: Buffer) => (fileOf(upload)?.segments.length ?? 0) > 0
   return {
     ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces, only },
+    lacking: last.lacking,
+    clockAheadMs: last.clockAheadMs,
     hasFile,
     bytes: manifests.reduce((sum, { cellBytes, fileBytes }) => sum + cellBytes + fileBytes, 0),
     fileBytes: manifests.reduce((sum, { fileBytes }) => sum + fileBytes, 0),
@@ -54,7 +56,7 @@ export async function openPoint(
     isInPlace: (upload) => fileOf(upload)?.isInPlace === true,
     chunksOf: (upload) => {
       invariant(hasFile(upload), 'only a saved file is read')
-      return readChunks(repository, cluster, fileOf(upload)!)
+      return readChunks(repository, line, fileOf(upload)!)
     },
   }
 }

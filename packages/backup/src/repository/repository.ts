@@ -6,9 +6,12 @@ import { decodeManifest, type Manifest } from './manifest'
 import {
   byAge,
   type ChainName,
+  type MarkName,
   manifestName,
   type PointName,
   parseChainName,
+  parseLineName,
+  parseMarkName,
   parsePointName,
   parseSegmentName,
   uploadsFolder,
@@ -35,6 +38,7 @@ export interface ChainListing {
   readonly points: readonly PointName[]
   /** The points without one. They are being written, or their runner was killed. */
   readonly unfinished: readonly PointName[]
+  readonly marks: readonly MarkName[]
   readonly sizes: Sizes
 }
 
@@ -44,7 +48,8 @@ export interface ChainListing {
  * - `names`, `seal`, `manifest`, `packs` and `saved-files` are the format.
  * - `chain` finds the points that a point needs, and checks that their objects exist.
  * - `choose-point` and `open-point` give a restore its cells.
- * - `verify` reads everything, and `retention` deletes what has expired.
+ * - `verify` reads everything, and `files-in-place` looks for what was not copied.
+ * - `retention` deletes what has expired, unless it has a `reader-mark`.
  *
  * Methods reject as those of the bucket do. Objects with other names than ours are ignored.
  */
@@ -64,62 +69,84 @@ export class Repository {
     return new Repository(this.bucket, this.random, { ...this.options, signal })
   }
 
-  /** The ids of the clusters that have a point. */
-  async clusters(): Promise<string[]> {
-    const clusters: string[] = []
-    for (const folder of await this.folders('')) {
-      if ((await this.latestPoint(folder)) !== undefined) clusters.push(folder)
-    }
-    return clusters.sort()
+  /** Returns the repository with another key; itself if the key is the same. */
+  withKey(key: Buffer): Repository {
+    if (this.options.key?.equals(key)) return this
+    return new Repository(this.bucket, this.random, { ...this.options, key })
   }
 
-  /** The chains of a cluster from the oldest, also those without a point. */
-  async chains(cluster: string): Promise<ChainName[]> {
-    const folders = await this.folders(`${cluster}/`)
+  /** The lines that have a point. */
+  async lines(): Promise<string[]> {
+    const lines: string[] = []
+    for (const folder of await this.folders('')) {
+      if ((await this.latestPoint(folder)) !== undefined) lines.push(folder)
+    }
+    return lines.sort()
+  }
+
+  /** The lines of one cluster by their numbers, also those without a point. */
+  async linesOf(clusterId: string): Promise<string[]> {
+    const own = (await this.folders('')).filter((at) => parseLineName(at).clusterId === clusterId)
+    return own.sort((a, b) => parseLineName(a).number - parseLineName(b).number)
+  }
+
+  /** The chains of a line from the oldest, also those without a point. */
+  async chains(line: string): Promise<ChainName[]> {
+    const folders = await this.folders(`${line}/`)
     return folders.flatMap((folder) => parseChainName(folder) ?? []).sort(byAge)
   }
 
   async listChain(chain: string): Promise<ChainListing> {
     const sizes = new Map<string, number>()
     const found = new Map<string, PointName>()
+    const marks: MarkName[] = []
     for await (const { name, bytes } of this.bucket.list(`${chain}/`, this.call)) {
       const folder = name.slice(0, name.lastIndexOf('/'))
       const point = found.get(folder) ?? parsePointName(folder)
-      if (point === undefined) continue
+      if (point === undefined) {
+        marks.push(...[parseMarkName(name) ?? []].flat())
+        continue
+      }
       found.set(folder, point)
       sizes.set(name, bytes)
     }
     const all = [...found.values()].sort(byAge)
     const isFinished = ({ name }: PointName) => sizes.has(manifestName(name))
-    return { points: all.filter(isFinished), unfinished: all.filter((p) => !isFinished(p)), sizes }
+    const unfinished = all.filter((point) => !isFinished(point))
+    return { points: all.filter(isFinished), unfinished, marks, sizes }
   }
 
-  /** The objects that hold a cluster's large files, or the file of one upload. */
-  async listSegments(cluster: string, upload?: string): Promise<Sizes> {
+  /** The objects that hold a line's large files, or the file of one upload. */
+  async listSegments(line: string, upload?: string): Promise<Sizes> {
     const sizes = new Map<string, number>()
-    const folder = uploadsFolder(cluster) + (upload === undefined ? '' : `${upload}/`)
+    const folder = uploadsFolder(line) + (upload === undefined ? '' : `${upload}/`)
     for await (const { name, bytes } of this.bucket.list(folder, this.call)) {
       if (parseSegmentName(name) !== undefined) sizes.set(name, bytes)
     }
     return sizes
   }
 
-  /** The points of a cluster, from the oldest. */
-  async points(cluster: string): Promise<PointName[]> {
+  /** The points of a line, from the oldest. */
+  async points(line: string): Promise<PointName[]> {
     const chains: (readonly PointName[])[] = []
-    for (const { name } of await this.chains(cluster)) {
+    for (const { name } of await this.chains(line)) {
       chains.push((await this.listChain(name)).points)
     }
     return chains.flat()
   }
 
-  /** The point of a cluster that was taken last, whatever the clocks said. */
-  async latestPoint(cluster: string): Promise<PointName | undefined> {
-    for (const chain of (await this.chains(cluster)).reverse()) {
-      const point = (await this.listChain(chain.name)).points.at(-1)
-      if (point !== undefined) return point
+  /** The point of a line that was taken last, whatever the clocks said. */
+  async latestPoint(line: string): Promise<PointName | undefined> {
+    return (await this.latestPoints(line)).at(-1)
+  }
+
+  /** The points of the last chain that has any. */
+  async latestPoints(line: string): Promise<readonly PointName[]> {
+    for (const chain of (await this.chains(line)).reverse()) {
+      const { points } = await this.listChain(chain.name)
+      if (points.length > 0) return points
     }
-    return undefined
+    return []
   }
 
   /** Whether a point has a manifest. */
@@ -185,8 +212,13 @@ export class Repository {
     }
   }
 
-  delete(name: string): Promise<void> {
-    return this.bucket.delete(name, this.call)
+  /** Stores an object whose name is its only content. */
+  writeEmpty(name: string, timeoutMs: number): Promise<void> {
+    return this.bucket.put(name, Buffer.alloc(0), { ...this.call, timeoutMs })
+  }
+
+  delete(name: string, timeoutMs?: number): Promise<void> {
+    return this.bucket.delete(name, { ...this.call, timeoutMs })
   }
 
   sealOf(name: string, salt: Buffer): Seal {

@@ -1,18 +1,20 @@
 import { CassioError, invariant } from '@cassiopeia/protocol'
-import { Chain, forEach } from './chain'
-import { isUnreadable } from './errors'
+import { Chain, forEach, type Point } from './chain'
+import { isUnreadable, undefinedIfUnreadable } from './errors'
 import { manifestName, type PointName, uploadsFolder } from './names'
+import { isMarkValid } from './reader-mark'
 import { type ChainListing, REQUESTS_MAX, type Repository, type Sizes } from './repository'
 import { readSavedFiles, segmentsOf } from './saved-files'
 
 /**
- * Deletes what has expired, after a full backup was written and read back. It looks only at the
- * folder of that backup's cluster, and counts from that backup, not from today. The cluster's
- * clock and the runner's must agree that something has expired.
+ * Deletes what has expired. It looks only at one line, and counts from that line's newest full
+ * backup, not from today. The cluster's clock and the runner's must agree that something has
+ * expired.
  *
  * 1. A chain expires when the next one began `keepMs` ago or earlier. So a point remains for each
  *    time within `keepMs`, also after weeks without backups. Manifests go first, from the newest:
- *    wherever the deletion stops, the points that are still listed are complete.
+ *    wherever the deletion stops, the points that are still listed are complete. A chain stays
+ *    while it has a `reader-mark`, or the last copy of a keyspace that later chains lack.
  * 2. The packs of unfinished points go once their runner has been without the lock for an hour.
  * 3. Segments go if no remaining point names them.
  *
@@ -20,6 +22,10 @@ import { readSavedFiles, segmentsOf } from './saved-files'
  * That one continues the newest chain, and writes points that come after ours; neither is touched.
  * Step 3 takes only segments that were listed before our cut. Their files were stored before the
  * cut, so if the cut lacks one, it was deleted, and no later point has it.
+ *
+ * Retention runs after a full backup, and after a run that could not write, since the repository
+ * may be full. Then step 3 takes only segments that the expired chains name. Any other may be the
+ * copy of a new file, which the next attempt needs.
  */
 
 /** A runner confirms its lock just before it writes a manifest, which takes at most minutes. */
@@ -28,16 +34,21 @@ export const LEFTOVER_MS = 3_600_000
 export interface RetentionPlan {
   readonly expired: readonly ChainListing[]
   readonly kept: readonly ChainListing[]
-  /** The objects of unfinished points that no runner will finish. */
+  /** The objects of unfinished points that no runner will finish, and marks that have lapsed. */
   readonly leftovers: readonly string[]
   /** Whether a runner may still finish a point, which would name segments. */
   readonly mayBeWriting: boolean
 }
 
-/** Pure. @param chains Those of one cluster, from the oldest. */
+/**
+ * Pure.
+ * @param chains Those of one line, from the oldest.
+ * @param spared Chains that stay, however old they are.
+ */
 export function planRetention(
   chains: readonly ChainListing[],
-  { newest, keepMs, cutAtMs }: RetentionOptions,
+  { newest, keepMs, cutAtMs, failed }: RetentionOptions,
+  spared: readonly ChainListing[] = [],
 ): RetentionPlan {
   const points = chains.flatMap((chain) => chain.points)
   const isBefore = (a: PointName, b: PointName) => a.takenAtMs < b.takenAtMs && !isLater(a, b)
@@ -47,20 +58,29 @@ export function planRetention(
     point.takenAtMs <= limitMs && !isLater(point, newest)
   const complete = chains.filter((chain) => chain.points.length > 0)
   const expired = complete.filter((chain, i) => {
+    if (spared.includes(chain) || chain.marks.some((mark) => isMarkValid(mark, cutAtMs)))
+      return false
     const next = complete[i + 1]?.points[0]
     return next?.number === 0 && [...chain.points, next].every((point) => isOld(point, horizonMs))
   })
   // The runner of an earlier point had lost the lock when this one was taken.
   const settled = points.filter((point) => isOld(point, nowMs - LEFTOVER_MS)).at(-1)
-  const isAbandoned = (point: PointName) => settled !== undefined && isBefore(point, settled)
+  // A full repository gets no later point, so there the failed run's own cut has to do.
+  const isGivenUp = ({ name, takenAtMs }: PointName) =>
+    failed !== undefined &&
+    (name === failed.name || takenAtMs <= Math.min(failed.takenAtMs, cutAtMs) - LEFTOVER_MS)
+  const isAbandoned = (point: PointName) =>
+    (settled !== undefined && isBefore(point, settled)) || isGivenUp(point)
   const others = chains.filter((chain) => !expired.includes(chain))
+  const packs = others.flatMap(({ unfinished, sizes }) => {
+    const folders = new Set(unfinished.filter(isAbandoned).map(({ name }) => name))
+    return [...sizes.keys()].filter((name) => folders.has(name.slice(0, name.lastIndexOf('/'))))
+  })
+  const lapsed = chains.flatMap(({ marks }) => marks.filter((mark) => !isMarkValid(mark, cutAtMs)))
   return {
     expired,
     kept: others.filter((chain) => chain.points.length > 0),
-    leftovers: others.flatMap(({ unfinished, sizes }) => {
-      const folders = new Set(unfinished.filter(isAbandoned).map(({ name }) => name))
-      return [...sizes.keys()].filter((name) => folders.has(name.slice(0, name.lastIndexOf('/'))))
-    }),
+    leftovers: [...packs, ...lapsed.map(({ name }) => name)],
     mayBeWriting: others.some(({ unfinished }) => !unfinished.every(isAbandoned)),
   }
 }
@@ -79,13 +99,15 @@ export interface Deleted {
 }
 
 export interface RetentionOptions {
-  /** A full backup. */
+  /** The newest full backup of the line. */
   readonly newest: PointName
   readonly keepMs: number
-  /** The runner's own clock at the cut of `newest`. */
+  /** The runner's own clock at its cut. */
   readonly cutAtMs: number
-  /** The segments that the repository had before the cut of `newest`. */
-  readonly segmentsBefore: Sizes
+  /** The segments that the line had before the cut of `newest`, if this run has saved that. */
+  readonly segmentsBefore?: Sizes | undefined
+  /** The point that this run could not write, and for which it will write no manifest. */
+  readonly failed?: PointName | undefined
 }
 
 /** Stops at the first failure, such as a delete that the bucket refuses, and returns it. */
@@ -93,9 +115,9 @@ export async function applyRetention(
   repository: Repository,
   options: RetentionOptions,
 ): Promise<Deleted> {
-  const { newest, segmentsBefore } = options
-  for (const name of segmentsBefore.keys()) {
-    invariant(name.startsWith(uploadsFolder(newest.cluster)), 'retention stays in its own cluster')
+  const { newest, segmentsBefore, failed } = options
+  for (const name of segmentsBefore?.keys() ?? []) {
+    invariant(name.startsWith(uploadsFolder(newest.line)), 'retention stays in its own line')
   }
   const deleted: Deleted = { chains: 0, objects: 0, bytes: 0 }
   const remove = (names: Iterable<string>, sizes: Sizes, limit = REQUESTS_MAX) =>
@@ -106,7 +128,7 @@ export async function applyRetention(
     })
   try {
     const chains: ChainListing[] = []
-    for (const { name } of await repository.chains(newest.cluster)) {
+    for (const { name } of await repository.chains(newest.line)) {
       chains.push(await repository.listChain(name))
     }
     // Some servers list new objects late. The copies of files would then look unused.
@@ -114,8 +136,14 @@ export async function applyRetention(
       const message = `${repository.address} does not list the new point yet`
       throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', message)
     }
-    const plan = planRetention(chains, options)
-    for (const { points, sizes } of plan.expired) {
+    const spared = await withLastCopies(repository, chains, planRetention(chains, options))
+    const plan = planRetention(chains, options, spared)
+    const segments = failed
+      ? await namedBy(repository, plan.expired)
+      : (segmentsBefore ?? new Map())
+    // Once the chains are gone, only a full backup can tell that their segments are unused.
+    const waits = failed !== undefined && plan.mayBeWriting && segments.size > 0
+    for (const { points, sizes } of waits ? [] : plan.expired) {
       const manifests = new Set(points.map(({ name }) => manifestName(name)).reverse())
       await remove(manifests, sizes, 1)
       await remove(
@@ -126,12 +154,58 @@ export async function applyRetention(
     }
     await remove(plan.leftovers, new Map(chains.flatMap(({ sizes }) => [...sizes])))
     if (plan.mayBeWriting) return deleted
-    await remove(await unnamed(repository, plan.kept, segmentsBefore), segmentsBefore)
+    await remove(await unnamed(repository, plan.kept, segments), segments)
   } catch (error) {
     if (!(error instanceof CassioError)) throw error
     deleted.problem = isUnreadable(error) ? filesStay(error) : error
   }
   return deleted
+}
+
+/**
+ * Finds the expired chains that must stay for a keyspace: the full backup that replaces them lacks
+ * it, and no later one of them has it.
+ */
+async function withLastCopies(
+  repository: Repository,
+  chains: readonly ChainListing[],
+  { expired }: RetentionPlan,
+): Promise<ChainListing[]> {
+  if (expired.length === 0) return []
+  const later = chains.slice(chains.indexOf(expired.at(-1)!) + 1)
+  const [successor] = later.flatMap(({ points }) => points)
+  const manifest = await repository.manifest(successor!.name).catch(undefinedIfUnreadable)
+  const wanted = new Set(manifest?.lacking?.map(({ id }) => id))
+  const spared: ChainListing[] = []
+  for (const listing of [...expired].reverse()) {
+    if (wanted.size === 0) break
+    const before = wanted.size
+    for (const { manifest } of await readablePoints(repository, listing)) {
+      for (const { id } of manifest.keyspaces ?? []) wanted.delete(id)
+    }
+    if (wanted.size < before) spared.push(listing)
+  }
+  return spared
+}
+
+/** The segments that these chains name, as far as their points can be read. */
+async function namedBy(repository: Repository, chains: readonly ChainListing[]): Promise<Sizes> {
+  const sizes = new Map<string, number>()
+  const addSegments = async ({ name, line, manifest }: Point) => {
+    for await (const file of readSavedFiles(repository, name, manifest)) {
+      for (const segment of segmentsOf(line, file)) sizes.set(segment.name, segment.bytes)
+    }
+  }
+  for (const listing of chains) {
+    const points = await readablePoints(repository, listing)
+    await forEach(points, REQUESTS_MAX, (point) => addSegments(point).catch(undefinedIfUnreadable))
+  }
+  return sizes
+}
+
+async function readablePoints(repository: Repository, { points }: ChainListing): Promise<Point[]> {
+  const chain = await Chain.load(repository, points[0]!.chain)
+  return points.map(({ name }) => chain.point(name)).filter((point) => 'manifest' in point)
 }
 
 /** The segments that no point of these chains names. @throws if a point cannot be read. */
@@ -145,11 +219,11 @@ async function unnamed(
   for (const { points } of [...chains].reverse()) {
     if (names.size === 0) break
     const chain = await Chain.load(repository, points[0]!.chain)
-    await forEach(points, REQUESTS_MAX, async ({ name, cluster }) => {
+    await forEach(points, REQUESTS_MAX, async ({ name, line }) => {
       // The path also shows a point that the listing lacks.
       const point = chain.pathTo(name).at(-1)!
       for await (const file of readSavedFiles(repository, name, point.manifest)) {
-        for (const segment of segmentsOf(cluster, file)) names.delete(segment.name)
+        for (const segment of segmentsOf(line, file)) names.delete(segment.name)
       }
     })
   }

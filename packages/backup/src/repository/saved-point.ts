@@ -1,12 +1,13 @@
 import type { CellSource, Moment, SavedKeyspace } from '../cells/cell-source'
+import type { Manifest } from './manifest'
 
 /**
  * A point of a repository, merged with the earlier points of its chain. Reading rejects if an
  * object is missing, changed or swapped.
  */
-export interface SavedPoint extends CellSource, Moment {
+export interface SavedPoint extends CellSource, Moment, Pick<Manifest, 'clockAheadMs'> {
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
-  /** Its name in the repository: CLUSTER/CHAIN/POINT. */
+  /** Its name in the repository: LINE/CHAIN/POINT. */
   readonly name: string
   /** The size of the cells and files in all those points, before compression. */
   readonly bytes: number

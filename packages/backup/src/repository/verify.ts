@@ -1,10 +1,11 @@
 import { type CassioError, packedCellsFault } from '@cassiopeia/protocol'
-import { Chain, forEach, type Point } from './chain'
+import { Chain, checkSegments, forEach, type Point } from './chain'
 import { damaged, isDamage, isUnreadable } from './errors'
+import { FilesInPlace, type InPlaceCheck, type InPlaceReport } from './files-in-place'
 import { type Manifest, packBytesOf } from './manifest'
 import type { PointName } from './names'
 import { packReaders, readStream } from './packs'
-import type { Repository } from './repository'
+import type { Repository, Sizes } from './repository'
 import { readSavedFiles, segmentsOf } from './saved-files'
 
 /** Segments that are read at the same time. Each takes up to three times 8 MiB. */
@@ -17,26 +18,35 @@ export interface CheckedPoint extends PointName {
   readonly packBytes: number
   /** Why it cannot be restored. The cause may lie in an earlier point of its chain. */
   readonly problem?: CassioError | undefined
+  /** Absent unless it has files in place, and they were looked for. */
+  readonly inPlace?: InPlaceReport | undefined
 }
 
 export interface CheckOptions {
-  /** Reads every byte. Without it, only the manifests and the sizes of packs are checked. */
+  /**
+   * Reads every byte. Without it, only the manifests and the sizes of packs are checked, and in the
+   * last chain the sizes of the copies of files.
+   */
   readonly readsAll?: boolean | undefined
+  /** With `readsAll`: looks for the files that were left in place. */
+  readonly inPlace?: InPlaceCheck | undefined
   readonly onRead?: ((bytes: number) => void) | undefined
 }
 
 /**
- * Yields the points of a cluster from the oldest, each with what is wrong with it. A point that
+ * Yields the points of a line from the oldest, each with what is wrong with it. A point that
  * retention deletes meanwhile is left out.
  * @throws CassioError as the bucket does.
  */
 export async function* checkPoints(
   repository: Repository,
-  cluster: string,
-  { readsAll = false, onRead = () => {} }: CheckOptions = {},
+  line: string,
+  { readsAll = false, inPlace: check, onRead = () => {} }: CheckOptions = {},
 ): AsyncGenerator<CheckedPoint, void> {
   const reader = new PointReader(repository, onRead)
-  for (const { name } of await repository.chains(cluster)) {
+  const lastChain = readsAll ? undefined : (await repository.latestPoint(line))?.chain
+  for (const { name } of await repository.chains(line)) {
+    const files = new FilesInPlace()
     const chain = await Chain.load(repository, name)
     const problems = new Map<string, CassioError | undefined>()
     for (const point of chain.listing.points) {
@@ -45,14 +55,18 @@ export async function* checkPoints(
       let problem = problems.get(manifest?.parent ?? '')
       try {
         const path = chain.pathTo(point.name)
-        if (readsAll && problem === undefined) await reader.read(path.at(-1)!)
+        if (readsAll && problem === undefined) await reader.read(path.at(-1)!, files)
+        if (name === lastChain && problem === undefined) await reader.findSegments(path.at(-1)!)
       } catch (error) {
         if (!isUnreadable(error)) throw error
         problem = error
         if (isDamage(error) && !(await repository.has(point.name))) continue
       }
       problems.set(point.name, problem)
-      yield { ...point, manifest, packBytes: manifest ? packBytesOf(manifest) : 0, problem }
+      const needed = problem === undefined ? files.needed() : []
+      const inPlace = needed.length > 0 ? await check?.check(needed) : undefined
+      const packBytes = manifest ? packBytesOf(manifest) : 0
+      yield { ...point, manifest, packBytes, problem, inPlace }
     }
   }
 }
@@ -60,26 +74,37 @@ export async function* checkPoints(
 /** Reads all bytes of points, and each segment only once. */
 class PointReader {
   private readonly intact = new Set<string>()
+  private segments: Sizes | undefined
 
   constructor(
     private readonly repository: Repository,
     private readonly onRead: (bytes: number) => void,
   ) {}
 
-  async read({ name, cluster, manifest }: Point): Promise<void> {
+  /** Call it only for points that were listed before its first call. */
+  async findSegments({ name, line, manifest }: Point): Promise<void> {
+    for await (const file of readSavedFiles(this.repository, name, manifest)) {
+      this.segments ??= await this.repository.listSegments(line)
+      checkSegments(line, file, this.segments)
+    }
+  }
+
+  async read({ name, line, manifest }: Point, files: FilesInPlace): Promise<void> {
     const { repository, intact, onRead } = this
     for (const stream of ['records', 'cells'] as const) {
       for (const pack of packReaders(repository, name, stream, manifest.packs[stream])) {
         for await (const { bytes } of readStream([pack])) {
           const fault = packedCellsFault(bytes)
           if (fault !== undefined) throw damaged(pack.name, `has invalid cells: ${fault}`)
+          files.addCells(bytes)
         }
         onRead(pack.entry.bytes)
       }
     }
     async function* unreadSegments() {
       for await (const file of readSavedFiles(repository, name, manifest)) {
-        yield* segmentsOf(cluster, file).filter((segment) => !intact.has(segment.name))
+        files.addFile(file)
+        yield* segmentsOf(line, file).filter((segment) => !intact.has(segment.name))
       }
     }
     await forEach(unreadSegments(), SEGMENT_READS_MAX, async (segment) => {

@@ -49,7 +49,7 @@ export class ContentsWriter {
 
   constructor(
     private readonly parts: WriterParts,
-    mode: Mode,
+    private readonly mode: Mode,
     private readonly changes: Changes,
     private reached: Checkpoint,
   ) {
@@ -57,7 +57,8 @@ export class ContentsWriter {
     for (const [id, destination] of keyspaces.all) {
       // A keyspace that this run creates has nothing to compare.
       const isBlind = mode.isBlind || destination.found === undefined
-      this.keys.set(id, new KeyRestorer(target, destination, { ...mode, isBlind }))
+      const onOtherSchema = () => changes.leftOut.sqlSchemas.push(destination.name)
+      this.keys.set(id, new KeyRestorer(target, destination, { ...mode, isBlind }, onOtherSchema))
     }
     this.files = new FileRestorer(target, point, mode, restoreId, (bytes) => {
       this.passedFileBytes += bytes
@@ -120,7 +121,7 @@ export class ContentsWriter {
     try {
       const whole = await part.whole()
       if (whole !== undefined) this.startKey(part, whole)
-      else this.count('keys', await this.keys.get(part.keyspaceId)!.restorePages(part), part.bytes)
+      else this.countKey(part, await this.keys.get(part.keyspaceId)!.restorePages(part), part.bytes)
     } catch (error) {
       if (!(error instanceof DamagedCollection)) throw error
       const keyspace = this.parts.keyspaces.all.get(part.keyspaceId)!.name
@@ -132,7 +133,7 @@ export class ContentsWriter {
     const bytes = saved.key.length + value.bytes.length
     const keys = this.keys.get(saved.keyspaceId)!
     this.start(bytes, () =>
-      keys.restore(saved, value).then((change) => this.count('keys', change, bytes)),
+      keys.restore(saved, value).then((change) => this.countKey(saved, change, bytes)),
     )
   }
 
@@ -140,10 +141,17 @@ export class ContentsWriter {
     const { size, upload } = saved.record
     const isInPlace = upload.length > 0 && this.parts.point.isInPlace(upload)
     if (upload.length > 0 && !isInPlace) this.takenFileBytes += size
+    if (isInPlace && this.mode.trial !== undefined) {
+      this.mode.trial.onFileInPlace(saved.copy)
+      return
+    }
     this.start(Math.min(FILE_WEIGHT_MAX, Math.max(FILE_WEIGHT_MIN, size)), async () => {
       const change = await this.files.restore(saved)
       if (change === 'gone') this.changes.leftOut.files += 1
-      else this.count('files', change, isInPlace ? 0 : size)
+      else if (change === 'unchecked') {
+        this.changes.uncheckedFiles += 1
+        this.count('files', 'added', 0)
+      } else this.count('files', change, isInPlace ? 0 : size)
     })
   }
 
@@ -151,6 +159,17 @@ export class ContentsWriter {
   private start(bytes: number, call: () => Promise<void>): void {
     this.number += 1
     this.inFlight.start(String(this.number), this.number, bytes, call)
+  }
+
+  /** A key may expire while a test compares, and is then rightly missing. */
+  private countKey(
+    { expiresAtMs = Infinity }: KeyFacts,
+    change: Change | 'held',
+    bytes: number,
+  ): void {
+    const { trial, isDry } = this.mode
+    const hasExpired = isDry && trial && expiresAtMs <= this.parts.target.ports.clock.wallMs()
+    this.count('keys', hasExpired ? 'unchanged' : change, bytes)
   }
 
   private count(what: 'keys' | 'files', change: Change | 'held', bytes: number): void {

@@ -20,6 +20,12 @@ import type { SavedPoint } from '../repository/saved-point'
 import type { Change, Mode } from './changes'
 import type { Target } from './target'
 
+/**
+ * 'gone': neither the point nor the cluster has the content. 'unchecked': the file points to a
+ * bucket that has not answered.
+ */
+export type FileOutcome = Change | 'gone' | 'unchecked'
+
 /** The fields of a file's record that do not follow from its content. */
 const FACTS = ['name', 'type', 'references', 'storedAtMs'] as const
 
@@ -51,14 +57,19 @@ export class FileRestorer {
     this.files = new Files(this.store)
   }
 
-  /** @returns 'gone' if neither the point nor the cluster has the content. */
-  async restore(saved: SavedFile): Promise<Change | 'gone'> {
+  async restore(saved: SavedFile): Promise<FileOutcome> {
     const { point, mode } = this
     const { sha256, record } = saved
     const isInline = record.upload.length === 0
     if (isInline && !mode.isDry) return this.writeRecord(saved)
     const found = await this.files.find({ hash: 'sha256', digest: sha256 })
     const isSaved = isInline || point.hasFile(record.upload)
+    if (found !== undefined && !isSaved) {
+      // The record alone is not the file, and the point cannot mend it.
+      const isInPlace = point.isInPlace(found.record.upload)
+      const state = isInPlace ? await this.probe(found.record) : await this.isIntact(found)
+      if (state !== true) return state === false ? 'gone' : 'unchecked'
+    }
     if (found !== undefined && (mode.isBlind || !isSaved || (await this.isIntact(found)))) {
       if (!isInline) this.onBytes(record.size)
       if (mode.onlyMissing || hasSameFacts(found.record, record)) return 'unchanged'
@@ -144,7 +155,7 @@ export class FileRestorer {
   }
 
   /** Points a file to the content that the backup has left in a bucket. */
-  private async link({ sha256, record, lists, copy }: SavedFile): Promise<Change | 'gone'> {
+  private async link({ sha256, record, lists, copy }: SavedFile): Promise<FileOutcome> {
     if (copy === undefined) return 'gone'
     if (this.mode.isDry) return 'added'
     const { store } = this
@@ -158,7 +169,8 @@ export class FileRestorer {
     const { clusterId } = this.target.client.clusterMap()
     const outcome = await linkFile(store, clusterId, sha256, record, decodeCopy(copy))
     if (outcome !== 'linked') return outcome === 'exists' ? 'unchanged' : 'gone'
-    if (!(await this.lacksObjects(record))) return 'added'
+    const isThere = await this.probe(record)
+    if (isThere !== false) return isThere ? 'added' : 'unchecked'
     // A client may have uploaded the same file meanwhile.
     await this.remove(sha256, record.references)
     return 'gone'
@@ -167,16 +179,18 @@ export class FileRestorer {
   /**
    * The cluster that wrote a file's objects may have deleted them, which begins with the first one.
    * A bucket that does not answer proves nothing, and must not hold up the restore of the keys.
+   * @returns whether the content is there; undefined if that is unknown.
    */
-  private async lacksObjects({ upload }: FileRecord): Promise<boolean> {
-    if (this.isBucketDown) return false
+  private async probe({ upload }: FileRecord): Promise<boolean | undefined> {
+    if (this.isBucketDown) return undefined
     try {
       await this.store.read(chunkKey(upload, 0), 'most')
+      return true
     } catch (error) {
-      if ((error as CassioError).code === 'CASSIO_CORRUPT') return true
+      if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
       this.isBucketDown = true
+      return undefined
     }
-    return false
   }
 }
 

@@ -7,11 +7,11 @@ import {
   valueBytesMax,
 } from '@cassiopeia/protocol'
 import type { CollectionPart, KeyFacts } from '../contents/contents'
+import { isSqlDeletion, isSqlKey, SQL_SCHEMA_KEY } from '../contents/sql-deletions'
 import { CollectionDigest } from '../copy/collection-digest'
 import { digestOfKey, readEntry, StagedWrite } from '../copy/collection-pages'
 import type { Change, Mode } from './changes'
 import type { Destination } from './restored-keyspaces'
-import { isSqlDeletion, isSqlKey } from './sql-deletions'
 import type { Target } from './target'
 
 /** 'held': a lease holds the key in the cluster, so it stays as it is. */
@@ -39,6 +39,8 @@ export class KeyRestorer {
     private readonly target: Target,
     private readonly destination: Pick<Destination, 'client' | 'fences' | 'guard'>,
     private readonly mode: Mode,
+    /** Called if `onlyMissing` keeps an SQL schema that is not that of the point. */
+    private readonly onOtherSchema: () => void,
   ) {
     this.plain = Object.freeze({ ...target.request, ...expiryOf(undefined) })
   }
@@ -153,6 +155,7 @@ export class KeyRestorer {
     const entry = typeof found === 'object' ? found : undefined
     if (entry && isSame(entry, value, expiresAtMs)) return { change: 'unchanged' }
     if (!onlyMissing) return { change: 'changed' }
+    if (key.equals(SQL_SCHEMA_KEY)) this.onOtherSchema()
     return entry && isSqlDeletion(entry)
       ? { change: 'added', ifStamp: entry.stamp }
       : { change: 'unchanged' }

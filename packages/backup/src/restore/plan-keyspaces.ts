@@ -1,19 +1,9 @@
 import type { CreateKeyspaceOptions } from '@cassiopeia/client'
-import {
-  CassioError,
-  type ClusterMap,
-  DEFAULT_KEYSPACE,
-  describeScheme,
-  hasHashTags,
-  homeOf,
-  type Keyspace,
-  type KeyspaceSettings,
-} from '@cassiopeia/protocol'
+import { CassioError, DEFAULT_KEYSPACE, hasHashTags, type Keyspace } from '@cassiopeia/protocol'
 import type { Moment } from '../cells/cell-source'
+import type { DatacenterNames, Replicas } from './fit-replicas'
 
 /** Decides where the keyspaces of a point go. Pure. */
-
-export type Replicas = Pick<KeyspaceSettings, 'replicationFactor' | 'factors' | 'home'>
 
 export interface KeyspaceChoice {
   /** Restores only the keyspace with this name, and no users. */
@@ -22,6 +12,8 @@ export interface KeyspaceChoice {
   readonly as?: string | undefined
   /** The replicas of the keyspaces that are created. Default: the saved ones. */
   readonly replicas?: Replicas | undefined
+  /** The names that the point's datacenters have in the cluster, where they differ. */
+  readonly datacenterNames?: DatacenterNames | undefined
 }
 
 /** A keyspace of the point, and its name in the cluster. */
@@ -29,6 +21,8 @@ export interface Route {
   /** Undefined for the point's default keyspace. */
   readonly saved: Keyspace | undefined
   readonly name: string
+  /** Set if the point has only its settings. */
+  readonly isLacking?: boolean
 }
 
 /** The keyspaces into which a run writes. */
@@ -51,6 +45,10 @@ export function savedKeyspace(point: Moment, name: string): Keyspace | undefined
   const names = [DEFAULT_KEYSPACE, ...keyspaces.map((each) => each.name)].join(', ')
   const message = `the point has no keyspace ${JSON.stringify(name)}; it has: ${names}`
   const advice = 'cassio backups ADDRESS shows the keyspaces of each point. Choose one with --at.'
+  if (point.lacking?.some((each) => each.name === name)) {
+    const lacks = `the point lacks the keyspace ${name}: too many of its replicas were down`
+    throw new CassioError('CASSIO_NO_KEYSPACE', lacks, { advice })
+  }
   throw new CassioError('CASSIO_NO_KEYSPACE', message, { advice })
 }
 
@@ -61,7 +59,12 @@ export function routesOf(point: Moment, { keyspace, as }: KeyspaceChoice): Route
   }
   if (point.only !== undefined) throw hasOnly(point.only)
   const others = (point.keyspaces ?? []).map((saved) => ({ saved, name: saved.name }))
-  return [{ saved: undefined, name: DEFAULT_KEYSPACE }, ...others]
+  const lacking = (point.lacking ?? []).map((saved) => ({
+    saved,
+    name: saved.name,
+    isLacking: true,
+  }))
+  return [{ saved: undefined, name: DEFAULT_KEYSPACE }, ...others, ...lacking]
 }
 
 function hasOnly(name: string): CassioError {
@@ -71,39 +74,12 @@ function hasOnly(name: string): CassioError {
   })
 }
 
-/**
- * Returns the options that create a keyspace, without its quota.
- * @throws CassioError CASSIO_REFUSED if the cluster cannot have the saved replicas.
- */
+/** Returns the options that create a keyspace, without its quota. */
 export function creationOf(
   { saved }: Route,
-  map: Pick<ClusterMap, 'scheme' | 'members'>,
   replicas: Replicas | undefined,
 ): CreateKeyspaceOptions {
   if (saved === undefined) return { ...replicas }
   const { id, level, ttlMs } = saved
-  return { ...(replicas ?? savedReplicas(saved, map)), level, ttlMs, hashTags: hasHashTags(id) }
-}
-
-function savedReplicas(
-  { name, replicationFactor, scheme }: Keyspace,
-  map: Pick<ClusterMap, 'scheme' | 'members'>,
-): Replicas {
-  const nodesIn = (datacenter: string) =>
-    map.members.filter((member) => member.datacenter === datacenter).length
-  if (scheme !== undefined) {
-    if (map.scheme && scheme.every(({ datacenter, factor }) => nodesIn(datacenter) >= factor)) {
-      const factors = Object.fromEntries(scheme.map((each) => [each.datacenter, each.factor]))
-      return { factors, home: homeOf(scheme) }
-    }
-  } else {
-    const sizes = map.scheme?.map(({ datacenter }) => nodesIn(datacenter)) ?? [map.members.length]
-    if (Math.min(...sizes) >= replicationFactor) return { replicationFactor }
-  }
-  const had = scheme ? `the replicas ${describeScheme(scheme)}` : `${replicationFactor} replicas`
-  const message = `the keyspace ${name} had ${had}, which this cluster cannot have`
-  const advice =
-    'Choose the replicas of all new keyspaces with --rf, such as --rf 1 or --rf east=3,west=3. ' +
-    `Or create this one first: cassio keyspace ${name} --create`
-  throw new CassioError('CASSIO_REFUSED', message, { advice })
+  return { ...replicas, level, ttlMs, hashTags: hasHashTags(id) }
 }

@@ -3,7 +3,7 @@ import type { Scratch } from '../cells/scratch'
 import { readContents } from '../contents/read-contents'
 import { InFlightCalls } from '../copy/in-flight-calls'
 import type { SavedPoint } from '../repository/saved-point'
-import { type Changes, type Mode, noChanges } from './changes'
+import { type Changes, gapCount, type Mode, noChanges } from './changes'
 import { ContentsWriter } from './contents-writer'
 import type { Position, Progress } from './restore-record'
 import type { RestoredKeyspaces } from './restored-keyspaces'
@@ -38,13 +38,17 @@ export class RestorePass {
     private readonly mode: Mode,
   ) {
     const { target, point, keyspaces, start } = parts
+    const { leftOut } = this.changes
+    leftOut.earlier = start.gaps ?? 0
+    for (const { name, isLacking } of keyspaces.all.values())
+      if (isLacking) leftOut.keyspaces.push(name)
     const writerParts = { target, point, keyspaces, restoreId: start.restoreId }
     this.writer = new ContentsWriter(writerParts, mode, this.changes, start)
   }
 
   get progress(): Progress {
     const { checkpoint, done } = this.writer
-    return { position: { ...this.parts.start, ...checkpoint }, done }
+    return { position: { ...this.parts.start, ...checkpoint, gaps: gapCount(this.changes) }, done }
   }
 
   async run(): Promise<void> {
@@ -75,8 +79,8 @@ export class RestorePass {
   private async deleteOthers(names: SavedNames): Promise<void> {
     const { target, prefix, keyspaces, withFiles } = this.parts
     const { isDry } = this.mode
-    for (const { client, guard, found } of keyspaces.all.values()) {
-      if (found === undefined) continue
+    for (const { client, guard, found, isLacking } of keyspaces.all.values()) {
+      if (found === undefined || isLacking) continue
       const others = names.others(target.keys(prefix, client), found.id)
       await this.deleteAll('keys', withoutOwn(others), async (key) =>
         isDry ? !(await guard.isLeased(key)) : guard.del(key),

@@ -18,6 +18,8 @@ export interface Position extends Checkpoint, Pick<Mode, 'isBlind'> {
   readonly restoreId: string
   /** Absent if only the default keyspace is written. */
   readonly keyspaces?: KeyspacesMark | undefined
+  /** The `gapCount` so far. Absent if it is 0. */
+  readonly gaps?: number | undefined
 }
 
 export interface Progress {
@@ -27,19 +29,29 @@ export interface Progress {
 }
 
 export function formatPosition(position: Position): string {
-  const { restoreId, isBlind, fileBytes, after = null, keyspaces } = position
-  const rest = keyspaces ? [after, keyspaces.ids, keyspaces.created] : after === null ? [] : [after]
+  const { restoreId, isBlind, fileBytes, after = null, keyspaces, gaps } = position
+  const rest = [after, keyspaces?.ids ?? null, keyspaces?.created ?? null, gaps || null]
+  while (rest.at(-1) === null) rest.pop()
+  // Version 0.4.0 takes no null for the list.
+  if (rest.length > 2) rest[2] ??= []
   return JSON.stringify([restoreId, isBlind, fileBytes, ...rest])
 }
 
 /** @throws CassioError CASSIO_REFUSED. */
 export function parsePosition(text: string): Position {
   try {
-    const [restoreId, isBlind, fileBytes, after, ids, created = []] = JSON.parse(text)
+    const [restoreId, isBlind, fileBytes, after, ids, created = [], gaps] = JSON.parse(text)
     const types = [restoreId, isBlind, fileBytes, after ?? '', ids ?? ''].map((each) => typeof each)
     if (types.join() === 'string,boolean,number,string,string' && Array.isArray(created)) {
-      const keyspaces = ids && { ids, created }
-      return { restoreId, isBlind, fileBytes, after: after ?? undefined, keyspaces }
+      const keyspaces = ids ? { ids, created } : undefined
+      return {
+        restoreId,
+        isBlind,
+        fileBytes,
+        after: after ?? undefined,
+        keyspaces,
+        gaps: Number(gaps) || undefined,
+      }
     }
   } catch {
     // The error below says what to do.

@@ -12,7 +12,7 @@ import {
 import type { Scratch } from '../cells/scratch'
 import { controlOf } from '../common/control'
 import type { SavedPoint } from '../repository/saved-point'
-import { type Changes, changesAnything, replacesAnything } from './changes'
+import { type Changes, changesAnything, noChanges, replacesAnything, type Trial } from './changes'
 import {
   type Caller,
   checkGrants,
@@ -25,19 +25,22 @@ import {
 import { chooseStart, type Start } from './choose-start'
 import { LeaseGuard } from './lease-guard'
 import { type KeyspaceChoice, routesOf } from './plan-keyspaces'
+import type { TargetFacts } from './propose-line'
 import { type PassParts, RestorePass } from './restore-pass'
+import { checkAll, type Proposal, type RestorePlan } from './restore-plan'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
 import { SavedNames } from './saved-names'
-import { accessOf, countUsers, restoreUsers } from './saved-users'
+import { accessOf, countUsers, grantCreated, knownUsers, restoreUsers } from './saved-users'
 import { type RestorePorts, Target, type TargetOptions, withoutOwn } from './target'
 
 /**
  * Restores a point by ordinary writes with new stamps, so the target's size does not matter.
  *
  * 1. `choose-start` decides by the cluster's record whether an earlier run is continued.
- * 2. `checks` refuses what would fail halfway.
- * 3. Unless the cluster is empty, a dry `restore-pass` counts the changes, and the user confirms.
+ * 2. `repository-source` finds the point, and `checks` refuses what would fail halfway.
+ * 3. Unless the cluster is empty, a dry `restore-pass` counts the changes. The user confirms them,
+ *    together with the proposals of the `restore-plan`.
  * 4. `restored-keyspaces` creates the missing keyspaces. The run takes the record over, and
  *    `restore-record` reports its position from then on.
  * 5. A second pass writes (`contents-writer`), and deletes what the point lacks (`saved-names`).
@@ -57,7 +60,9 @@ export interface RestoreSource {
   /** The user's words for the point. The same words continue an unfinished restore. */
   readonly choice: string
   /** Opens the point with this name, or else the one that the user has chosen. */
-  open(name: string | undefined): Promise<SavedPoint>
+  open(name: string | undefined, target?: TargetFacts): Promise<SavedPoint>
+  /** The choices that `open` has made, and that the user has yet to accept. */
+  readonly proposals?: readonly Proposal[]
 }
 
 export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isHomeOnly'> {
@@ -73,10 +78,11 @@ export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isH
   readonly skipsUsers?: boolean | undefined
   readonly skipsFences?: boolean | undefined
   readonly ignoresSpace?: boolean | undefined
-  /** Decides whether a cluster with data may be changed like this. */
-  confirm(plan: Changes): Promise<boolean>
+  readonly trial?: Trial | undefined
+  /** Decides whether to go on. It is called only if there is something to decide. */
+  confirm(plan: RestorePlan): Promise<boolean>
   /** Called when the point is open. @param done How much an earlier run has restored, if any. */
-  onPoint?(point: SavedPoint, done: number | undefined): void
+  onPoint?(point: SavedPoint, done: number | undefined, proposals: readonly Proposal[]): void
   /** Called when a pass begins. Its progress can be read at any time. */
   onPass?(kind: 'compare' | 'write', pass: Pick<RestorePass, 'changes' | 'progress'>): void
   readonly signal?: AbortSignal | undefined
@@ -87,7 +93,12 @@ export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isH
 }
 
 export type RestoreResult =
-  | { readonly outcome: 'done-before'; readonly record: RestoreRecord }
+  | {
+      readonly outcome: 'done-before'
+      readonly record: RestoreRecord
+      /** Whether that restore has brought all data back. */
+      readonly wasComplete: boolean
+    }
   | {
       readonly outcome: 'restored' | 'planned' | 'declined'
       readonly point: SavedPoint
@@ -176,28 +187,41 @@ class RestoreRun {
     const start: Start = known
       ? chooseStart({ known, request, isFull, isOnce, hasData })
       : { do: 'begin-unrecorded' }
-    if (start.do === 'nothing') return { outcome: 'done-before', record: start.ended }
+    if (start.do === 'nothing') {
+      const { ended } = start
+      const wasComplete = ended.position === '' || !parsePosition(ended.position).gaps
+      return { outcome: 'done-before', record: ended, wasComplete }
+    }
 
     const record = 'record' in start ? start.record : undefined
-    const point = await this.source.open(record?.point)
+    const map = target.client.clusterMap()
+    const wasRestored = known?.fullRestore?.isEnded === true
+    const point = await this.source.open(record?.point, { clusterId: map.clusterId, wasRestored })
     const earlier = record && parsePosition(record.position)
-    checkLevel(target.client.clusterMap(), point)
     const keyspaces = new RestoredKeyspaces(target, routesOf(point, only ?? {}), serving, {
       replicas: options.replicas,
+      datacenterNames: options.datacenterNames,
       skipsFences: options.skipsFences === true,
       isRoot: permissions.isRoot,
       keepsSettings: prefix.length > 0 || onlyMissing,
       created: earlier?.keyspaces?.created ?? [],
     })
-    checkKeyspaceGrants(caller, keyspaces, prefix)
     // The earlier run's writes are lost if the cluster was emptied, or has other keyspaces now.
     const continues = start.do === 'continue' && earlier?.keyspaces?.ids === keyspaces.mark?.ids
     const resumed = continues && hasKeys ? earlier : undefined
-    options.onPoint?.(point, resumed && record?.done)
+    const fits = keyspaces.fits.filter(({ isAsSaved }) => !isAsSaved)
+    const proposals = [...(this.source.proposals ?? [])]
+    if (fits.length > 0) proposals.push({ about: 'replicas', fits })
+    options.onPoint?.(point, resumed && record?.done, proposals)
     const { users, tls } = accessOf(point)
     const withUsers = only === undefined && options.skipsUsers !== true && users.length > 0
-    if (withUsers) checkMayRestoreUsers(caller, point)
-    if (withFiles) checkMayLinkFiles(caller, point)
+    checkAll([
+      () => checkLevel(map, point),
+      () => keyspaces.checkChoice(),
+      () => checkKeyspaceGrants(caller, keyspaces, prefix),
+      () => withUsers && checkMayRestoreUsers(caller, point),
+      () => withFiles && checkMayLinkFiles(caller, point),
+    ])
 
     const position = resumed ?? {
       restoreId: earlier?.restoreId ?? this.id,
@@ -206,7 +230,7 @@ class RestoreRun {
       fileBytes: 0,
     }
     const { isBlind } = position
-    const { partitionBits } = target.client.clusterMap()
+    const { partitionBits } = map
     const foundId = (savedId: number) => keyspaces.all.get(savedId)?.found?.id
     const names =
       isBlind || onlyMissing ? undefined : new SavedNames(partitionBits, options.scratch, foundId)
@@ -216,25 +240,35 @@ class RestoreRun {
       start: position,
     }
     // Users that were added to a new cluster are meant as they are, such as that of its backups.
-    const keepsUsers = onlyMissing || isBlind || earlier?.isBlind === true
+    // The point's own cluster is not new, also if it has lost all its data.
+    const isNew = isOnce || point.clusterId !== map.clusterId
+    const keepsUsers = onlyMissing || (isNew && (isBlind || earlier?.isBlind === true))
+    const userCounts = withUsers ? await countUsers(target, point, keepsUsers) : undefined
+    const changesUsers = (userCounts?.changed ?? 0) > 0
     const facts = { point, requiredTls: tls === 'required' }
-    const plan = await this.plan(parts, permissions)
+    const plan = await this.plan(parts, permissions, changesUsers)
     if (plan !== undefined) {
-      if (withUsers) Object.assign(plan.users, await countUsers(target, point, keepsUsers))
+      Object.assign(plan.users, userCounts)
       Object.assign(plan.keyspaces, keyspaces.counts)
       if (options.isDryRun) return { outcome: 'planned', changes: plan, ...facts }
-      // A restore that was begun before adds the rest of its point without a further question.
-      const isAsked = record === undefined ? changesAnything(plan) : replacesAnything(plan)
-      if (!isBlind && isAsked && !(await options.confirm(plan))) {
-        return { outcome: 'declined', changes: plan, ...facts }
-      }
+    }
+    // A restore that was begun before adds the rest of its point without a further question.
+    const matters = record === undefined ? changesAnything : replacesAnything
+    const changes = plan && (!isBlind || changesUsers) && matters(plan) ? plan : undefined
+    if ((changes || proposals.length > 0) && !(await options.confirm({ proposals, changes }))) {
+      return { outcome: 'declined', changes: plan ?? noChanges(), ...facts }
     }
     // New tokens must also exceed those whose holders had not written yet.
     const [{ fences }] = [...keyspaces.all.values()] as [Destination]
     await target.retried(async () => fences?.passTime(point.takenAtMs))
     await keyspaces.create()
     const marked = { ...parts, start: { ...position, keyspaces: keyspaces.mark } }
-    const pass = new RestorePass(marked, { isDry: false, isBlind, onlyMissing })
+    const pass = new RestorePass(marked, {
+      isDry: false,
+      isBlind,
+      onlyMissing,
+      trial: options.trial,
+    })
     const write = async () => {
       options.onPass?.('write', pass)
       await keyspaces.liftQuotas()
@@ -243,7 +277,10 @@ class RestoreRun {
       Object.assign(pass.changes.keyspaces, keyspaces.counts)
       if (!withUsers) return
       const idOf = (savedId: number) => keyspaces.all.get(savedId)?.id
+      const kept = keepsUsers ? await knownUsers(target, point) : []
       Object.assign(pass.changes.users, await restoreUsers(target, point, keepsUsers, idOf))
+      await grantCreated(target, kept, keyspaces.created)
+      if (!onlyMissing) pass.changes.leftOut.users.push(...kept.map(({ name }) => name))
     }
     if (start.do === 'begin-unrecorded') await write()
     else await this.recorded(known!, point, pass, resumed ? record!.done : 0, write)
@@ -297,7 +334,11 @@ class RestoreRun {
    * Counts the changes, and checks the size of each value and the free space.
    * @returns undefined for an empty cluster that has space for the whole point, to save the pass.
    */
-  private async plan(parts: PassParts, permissions: Permissions): Promise<Changes | undefined> {
+  private async plan(
+    parts: PassParts,
+    permissions: Permissions,
+    changesUsers: boolean,
+  ): Promise<Changes | undefined> {
     const { target, options, onlyMissing } = this
     const { point, start } = parts
     const { isBlind } = start
@@ -307,8 +348,8 @@ class RestoreRun {
     const fits =
       point.valueBytesMax <= target.control.valueBytesMax &&
       (status === undefined || lackOfSpace(status, point.bytes) === undefined)
-    if (isBlind && fits && options.isDryRun !== true) return undefined
-    const pass = new RestorePass(parts, { isDry: true, isBlind, onlyMissing })
+    if (isBlind && fits && !changesUsers && options.isDryRun !== true) return undefined
+    const pass = new RestorePass(parts, { isDry: true, isBlind, onlyMissing, trial: options.trial })
     options.onPass?.('compare', pass)
     await pass.run()
     const { keys, bytes } = pass.changes
@@ -350,6 +391,10 @@ class RestoreRun {
       throw error
     }
     reporter.close()
-    await sendReport(target, { action: 'end', run })
+    // A job that runs again must not take an incomplete restore for a success.
+    const { restoreId, isBlind, gaps: count = 0 } = pass.progress.position
+    const gaps = count + pass.changes.leftOut.keyspaces.length
+    const last = { restoreId, isBlind, fileBytes: 0, after: undefined, gaps }
+    await sendReport(target, { action: 'end', run, position: gaps > 0 ? formatPosition(last) : '' })
   }
 }

@@ -4,6 +4,7 @@ import {
   DEFAULT_KEYSPACE,
   FeatureLevel,
   featureLevelOf,
+  type Keyspace,
   type KeyspaceInfo,
   type KeyspaceSettings,
   keyspaceNumber,
@@ -11,8 +12,9 @@ import {
 } from '@cassiopeia/protocol'
 import { FenceWriter } from '../contents/fence-writer'
 import type { Counts } from './changes'
+import { checkNames, checkReplicas, type Fit, fitReplicas } from './fit-replicas'
 import { LeaseGuard } from './lease-guard'
-import { creationOf, type KeyspacesMark, type Replicas, type Route } from './plan-keyspaces'
+import { creationOf, type KeyspaceChoice, type KeyspacesMark, type Route } from './plan-keyspaces'
 import type { Target } from './target'
 
 /** The keyspace of the cluster into which one of the point is restored. */
@@ -28,8 +30,7 @@ export interface Destination extends Route {
   readonly id: number | undefined
 }
 
-export interface KeyspaceTerms {
-  readonly replicas: Replicas | undefined
+export interface KeyspaceTerms extends Pick<KeyspaceChoice, 'replicas' | 'datacenterNames'> {
   readonly skipsFences: boolean
   readonly isRoot: boolean
   /** Whether keyspaces that exist keep their settings, as in a restore of some keys. */
@@ -53,8 +54,10 @@ const DEFAULT_INFO = Object.freeze({ id: 0, level: null, ttlMs: null, quotaBytes
 export class RestoredKeyspaces {
   /** By the ids in the point. */
   readonly all: Map<number, Destination> = new Map()
+  /** The replicas of the missing keyspaces, unless the user has chosen them. */
+  readonly fits: readonly Fit[]
 
-  /** @param serving The cluster's keyspaces. @throws as `creationOf`. */
+  /** @param serving The cluster's keyspaces. */
   constructor(
     private readonly target: Target,
     routes: readonly Route[],
@@ -67,7 +70,24 @@ export class RestoredKeyspaces {
         name === DEFAULT_KEYSPACE ? DEFAULT_INFO : serving.find((each) => each.name === name)
       this.bind({ ...route, found }, found?.id)
     }
-    for (const each of this.missing) this.creationOf(each)
+    const map = target.client.clusterMap()
+    const all = terms.replicas ? [] : fitReplicas(this.saved, map, terms.datacenterNames)
+    this.fits = all.filter((fit) => this.missing.some(({ saved }) => saved === fit.saved))
+  }
+
+  /** @throws CassioError if the cluster cannot have what the user has chosen. */
+  checkChoice(): void {
+    const { replicas, datacenterNames } = this.terms
+    const map = this.target.client.clusterMap()
+    if (this.missing.length === 0) return
+    if (replicas !== undefined) checkReplicas(replicas, map)
+    if (datacenterNames !== undefined) checkNames(datacenterNames, this.saved, map)
+  }
+
+  /** The names of the keyspaces that this restore has created, by their ids in the point. */
+  get created(): Map<number, string> {
+    const created = this.others.filter((each) => this.isCreated(each))
+    return new Map(created.map(({ saved, name }) => [saved?.id ?? 0, name]))
   }
 
   /** The keyspaces that the cluster lacked when the run began. */
@@ -137,6 +157,10 @@ export class RestoredKeyspaces {
     this.all.set(route.saved?.id ?? 0, { ...route, client, fences, guard, id })
   }
 
+  private get saved(): Keyspace[] {
+    return [...this.all.values()].flatMap(({ saved }) => saved ?? [])
+  }
+
   /** All but the cluster's default keyspace, which has no settings. */
   private get others(): Destination[] {
     return [...this.all.values()].filter(({ id }) => id !== 0)
@@ -165,7 +189,8 @@ export class RestoredKeyspaces {
   }
 
   private creationOf(route: Route) {
-    return creationOf(route, this.target.client.clusterMap(), this.terms.replicas)
+    const fit = this.fits.find(({ saved }) => saved === route.saved)
+    return creationOf(route, this.terms.replicas ?? fit?.replicas)
   }
 
   private async change(name: string, settings: KeyspaceSettings): Promise<void> {

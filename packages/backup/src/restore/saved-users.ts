@@ -7,6 +7,7 @@ import {
   NO_USERS,
   parseStoredAccess,
   storedAccess,
+  type User,
   unpack,
 } from '@cassiopeia/protocol'
 import type { Moment } from '../cells/cell-source'
@@ -30,10 +31,8 @@ export async function countUsers(
   point: Moment,
   onlyMissing: boolean,
 ): Promise<Counts> {
-  const { users } = await target.retried(() => target.client.access.users())
-  const names = new Set(users.map(({ name }) => name))
   const saved = accessOf(point).users
-  const known = saved.filter(({ name }) => names.has(name)).length
+  const known = (await knownUsers(target, point)).length
   const [changed, unchanged] = onlyMissing ? [0, known] : [known, 0]
   return { added: saved.length - known, changed, deleted: 0, unchanged }
 }
@@ -70,4 +69,31 @@ export async function restoreUsers(
   )
   const changed = Math.max(0, answer.changed - added)
   return { added, changed, deleted: 0, unchanged: saved.length - added - changed }
+}
+
+/** The users of the point that the cluster has, too. */
+export async function knownUsers(target: Target, point: Moment): Promise<User[]> {
+  const { users } = await target.retried(() => target.client.access.users())
+  return accessOf(point).users.filter((saved) => users.some(({ name }) => name === saved.name))
+}
+
+/**
+ * Gives users that stay as they are their saved grants in the keyspaces that the restore has
+ * created. Those cannot have been revoked on purpose: a keyspace's grants end with it.
+ * @param created The names of these keyspaces, by their ids in the point.
+ */
+export async function grantCreated(
+  target: Target,
+  kept: readonly User[],
+  created: ReadonlyMap<number, string>,
+): Promise<void> {
+  const { client, request } = target
+  for (const { name, grants } of kept) {
+    for (const { kind, prefix, keyspaceId = -1 } of grants) {
+      const keyspace = created.get(keyspaceId)
+      if (keyspace === undefined) continue
+      const options = { ...REPORT, signal: request.signal }
+      await target.retried(() => client.access.grant(name, { kind, prefix, keyspace }, options))
+    }
+  }
 }

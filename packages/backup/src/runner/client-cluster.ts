@@ -1,10 +1,12 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { type Ports, sleep } from '@cassiopeia/env'
-import { withRetries } from '@cassiopeia/files'
-import { BACKUP_LEASE_PREFIX, CassioError, sha256Hex } from '@cassiopeia/protocol'
+import { areReplicasFull, withRetries } from '@cassiopeia/files'
+import { BACKUP_LEASE_PREFIX, CassioError, FeatureLevel, sha256Hex } from '@cassiopeia/protocol'
 import type { Cut, CutOptions } from '../cut/cut'
 import { takeCut } from '../cut/take-cut'
+import type { PointName } from '../repository/names'
 import { type ReportedBackup, reportBackup } from '../state/backup-state'
+import { hasNoted, letExpire, note } from './history'
 import type { LiveCluster, RunLock } from './live-cluster'
 
 /** After a runner was killed, the next one waits this long. */
@@ -12,6 +14,9 @@ const LOCK_TTL_MS = 30_000
 
 /** A cluster, as the runner reaches it through a client. The user needs the grant `backup`. */
 export class ClientCluster implements LiveCluster {
+  /** The highest that any node has reported. It never falls within a cluster. */
+  private known = { clusterId: '', featureLevel: 0 }
+
   constructor(
     private readonly client: CassioClient,
     private readonly ports: Ports,
@@ -21,7 +26,8 @@ export class ClientCluster implements LiveCluster {
     await this.client.connect()
     if (keyspace !== undefined) await this.client.keyspace(keyspace).check()
     // The client's map may be that of a lost cluster, until its next refresh.
-    const { clusterId } = await this.client.status()
+    const { clusterId, featureLevel = 0 } = await this.client.status()
+    this.learn(clusterId, featureLevel)
     if (clusterId !== '') return clusterId
     throw new CassioError('CASSIO_UNAVAILABLE', 'the cluster has not formed yet')
   }
@@ -48,8 +54,10 @@ export class ClientCluster implements LiveCluster {
     return (await this.client.status()).restore !== undefined
   }
 
-  takeCut(options: CutOptions): Promise<Cut> {
-    return takeCut(this.client, this.ports, options)
+  async takeCut(options: CutOptions): Promise<Cut> {
+    const cut = await takeCut(this.client, this.ports, options)
+    this.learn(cut.clusterId, cut.featureLevel)
+    return cut
   }
 
   async readFile(
@@ -60,8 +68,43 @@ export class ClientCluster implements LiveCluster {
     return (await this.patiently(() => this.client.files.get(sha256, { start, end })))?.content
   }
 
-  report(backup: ReportedBackup): Promise<void> {
-    return reportBackup(this.client, backup)
+  report({ gaps, ...backup }: ReportedBackup): Promise<void> {
+    const takesGaps = this.known.featureLevel >= FeatureLevel.backupHealth
+    return reportBackup(this.client, takesGaps ? { ...backup, gaps } : backup)
+  }
+
+  async reportedAtMs(address: string): Promise<number | undefined> {
+    const { backups = [] } = await this.client.status()
+    return backups.find(({ to }) => to === address)?.takenAtMs ?? undefined
+  }
+
+  async hasNoted(point: PointName): Promise<boolean> {
+    return this.hasHistory && this.patiently(() => hasNoted(this.client, point))
+  }
+
+  async note(point: PointName): Promise<boolean> {
+    if (!this.hasHistory) return false
+    const attempt = () =>
+      note(this.client, point).then(
+        () => true,
+        // A cluster with full disks needs its backup most.
+        (error) => (areReplicasFull(error) ? false : Promise.reject(error)),
+      )
+    return this.patiently(attempt)
+  }
+
+  async letExpire(chain: string): Promise<void> {
+    if (this.hasHistory) await letExpire(this.client, chain).catch(() => {})
+  }
+
+  private get hasHistory(): boolean {
+    return this.known.featureLevel >= FeatureLevel.backupLineage
+  }
+
+  private learn(clusterId: string, featureLevel: number): void {
+    const { known } = this
+    if (clusterId === known.clusterId && featureLevel < known.featureLevel) return
+    this.known = { clusterId, featureLevel }
   }
 
   /** One failed call must not cost a backup. */

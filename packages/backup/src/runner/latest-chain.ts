@@ -1,7 +1,8 @@
 import { formatTime } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { addFiles, Chain, filesOf, type Point } from '../repository/chain'
-import { isDamage } from '../repository/errors'
+import { isDamage, isUnreadable } from '../repository/errors'
+import type { PointName } from '../repository/names'
 import type { Repository } from '../repository/repository'
 import type { SavedFile } from '../repository/saved-files'
 
@@ -16,6 +17,8 @@ export interface Base {
   readonly chainNumber: number
   /** The time of the latest point, if there is one. */
   readonly latestAtMs?: number | undefined
+  /** The latest full backup, if the objects of its chain are all there. */
+  readonly intactFull?: PointName | undefined
   /** The points of the chain to continue, or why a new one must begin. */
   readonly path: readonly Point[] | string
 }
@@ -37,8 +40,8 @@ export class LatestChain {
   private files: { readonly upTo: string; readonly all: Map<string, SavedFile> } | undefined
 
   /** @throws WrongKey, unless `isFull` is set; as `checkSameKeyspaces` and the bucket do. */
-  async find(repository: Repository, cluster: string, options: BaseOptions): Promise<Base> {
-    const chains = await repository.chains(cluster)
+  async find(repository: Repository, line: string, options: BaseOptions): Promise<Base> {
+    const chains = await repository.chains(line)
     const chainNumber = (chains.at(-1)?.number ?? 0) + 1
     const asked = options.isFull ? { chainNumber, path: 'it was asked for' } : undefined
     for (const { name } of chains.reverse()) {
@@ -48,12 +51,15 @@ export class LatestChain {
       this.chain = chain
       const point = chain.point(latest.name)
       if ('manifest' in point) checkSameKeyspaces(point.manifest.only, options.only)
-      if (asked !== undefined) return asked
       const base = { chainNumber, latestAtMs: latest.takenAtMs }
       try {
         const path = chain.pathTo(latest.name)
-        return { ...base, path: whyNewChain(path, options) ?? path }
+        return {
+          ...(asked ?? { ...base, path: whyNewChain(path, options) ?? path }),
+          intactFull: path[0],
+        }
       } catch (error) {
+        if (asked !== undefined && isUnreadable(error)) return asked
         if (!isDamage(error)) throw error
         return { ...base, path: error.message }
       }

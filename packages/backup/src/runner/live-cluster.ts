@@ -1,4 +1,5 @@
 import type { Cut, CutOptions } from '../cut/cut'
+import type { PointName } from '../repository/names'
 import type { ReportedBackup } from '../state/backup-state'
 
 /** The runner's port to the cluster that it backs up. */
@@ -20,6 +21,14 @@ export interface LiveCluster {
    */
   readFile(sha256: string, start: number, end: number): Promise<AsyncIterable<Buffer> | undefined>
   report(backup: ReportedBackup): Promise<void>
+  /** The time of the last point that was reported for an address, if any. */
+  reportedAtMs(address: string): Promise<number | undefined>
+  /** Whether the cluster's history has the point: see `lineage.ts`. */
+  hasNoted(point: PointName): Promise<boolean>
+  /** Adds a point to the history. @returns false below the feature level, or with full disks. */
+  note(point: PointName): Promise<boolean>
+  /** Lets the history of a chain expire, after the next one has begun. Never rejects. */
+  letExpire(chain: string): Promise<void>
 }
 
 /**

@@ -102,7 +102,7 @@ export class PointWriter {
     }
     const pinned = new PinnedFiles(this.cut.whole)
     const { segmentsOf } = earlier
-    const copier = new FileCopier(repository, cluster, pinned, point.cluster, segmentsOf, onSaved)
+    const copier = new FileCopier(repository, cluster, pinned, point.line, segmentsOf, onSaved)
     await forEach(wanted, REQUESTS_MAX, async (file) => {
       const saved = await copier.save(file)
       const isLeftOut = typeof saved === 'string'
@@ -119,12 +119,17 @@ export class PointWriter {
   }
 
   /** Makes the point exist. If it rejects, the point may exist all the same, and is complete. */
-  async saveManifest(parent: string | undefined): Promise<Manifest> {
+  async saveManifest(
+    facts: Pick<Manifest, 'parent' | 'lineage' | 'clockAheadMs'>,
+  ): Promise<Manifest> {
     const { clusterId, takenAtMs, featureLevel, access, partitionBits, next, only } = this.cut
     const { cellCount, cellBytes, valueBytesMax } = this.survey
     const files = this.files.filter(({ segments }) => segments.length > 0)
     const manifest: Manifest = {
-      ...{ clusterId, takenAtMs, featureLevel, access, partitionBits, next, parent, only },
+      ...{ clusterId, takenAtMs, featureLevel, access, partitionBits, next, only },
+      ...facts,
+      lacking: this.cut.lacking,
+      damagedFileCount: this.leftOut.damaged.length || undefined,
       ...(this.cut.keyspaces?.length && { keyspaces: this.cut.keyspaces }),
       ...{ cellCount, cellBytes, valueBytesMax },
       fileCount: files.length,

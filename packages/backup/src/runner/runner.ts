@@ -1,10 +1,10 @@
-import type { Ports } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { formatTime, isDiskFull, type Ports } from '@cassiopeia/env'
+import { CassioError, type PointGaps } from '@cassiopeia/protocol'
 import type { Cut } from '../cut/cut'
 import { LostCut } from '../cut/pinned-nodes'
 import { Chain, forEach, type Point } from '../repository/chain'
 import { isDamage } from '../repository/errors'
-import { type Manifest, packBytesOf } from '../repository/manifest'
+import { gapsOf, type Manifest, packBytesOf } from '../repository/manifest'
 import {
   manifestName,
   newChainName,
@@ -15,6 +15,7 @@ import {
 import { REQUESTS_MAX, type Repository, type Sizes } from '../repository/repository'
 import { applyRetention, type Deleted, LEFTOVER_MS } from '../repository/retention'
 import { type Base, LatestChain } from './latest-chain'
+import { LineFinder, LineTaken, type OwnLine } from './lineage'
 import type { LiveCluster, RunLock } from './live-cluster'
 import { pause, withAny } from './pause'
 import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writer'
@@ -23,10 +24,12 @@ import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writ
  * Saves points of a cluster in a repository. The steps of one backup:
  *
  * 1. Take the repository's lock in the cluster.
- * 2. Find the chain to continue (`latest-chain`), and take a cut.
+ * 2. Find the cluster's line (`lineage`) and the chain to continue (`latest-chain`). Take a cut.
  * 3. Write its cells into packs, copy the large files that the chain lacks (`point-writer`), and
- *    end its pins. Every object is read back. If too many pins are lost, go back to step 2.
- * 4. Confirm the lock, and write the manifest. Only now does the point exist.
+ *    end its pins. Every object is read back. If too many pins are lost, or if a write fails and
+ *    retention frees some space, go back to step 2.
+ * 4. Note the point in the cluster's history, confirm the lock, and write the manifest. Only now
+ *    does the point exist.
  * 5. Report the point to the cluster. After a full backup, delete what has expired.
  *
  * The process may die at any step. It then leaves objects that no manifest names: the next run
@@ -43,6 +46,8 @@ const LOCK_WAIT_MS_MAX = 3_600_000
 const CUTS_MAX = 3
 /** How long a failed run tries to delete its packs. */
 const CLEAN_UP_MS = 5_000
+/** Clocks that differ by less do little harm to backups. */
+export const CLOCKS_AGREE_MS = 600_000
 
 export type RunnerPorts = Pick<Ports, 'clock' | 'timers'>
 
@@ -59,6 +64,8 @@ export interface RunnerOptions extends PointWriterOptions {
 
 export interface RunOptions {
   readonly isFull?: boolean | undefined
+  /** Saves a point although the address has lost all those that the cluster knows of. */
+  readonly startsOver?: boolean | undefined
   /** Saves nothing if another runner has taken a point within this time. */
   readonly unlessWithinMs?: number | undefined
   readonly signal?: AbortSignal | undefined
@@ -81,6 +88,10 @@ export interface SavedBackup {
   readonly elapsedMs: number
   /** Absent unless retention has run. */
   readonly deleted?: Deleted | undefined
+  /** If the point begins a new line: the last point of a twin at this address. */
+  readonly twin?: PointName | undefined
+  /** The time of a point that the cluster knows of, and that its line lacks. */
+  readonly vanishedAtMs?: number | undefined
   /** Why the cluster does not know of this point. */
   readonly reportProblem?: CassioError | undefined
 }
@@ -94,8 +105,20 @@ export interface RecentPoint {
 interface Run {
   readonly repository: Repository
   readonly lock: RunLock
+  readonly finder: LineFinder
+  readonly line: OwnLine
   readonly base: Base
   readonly signal: AbortSignal
+}
+
+/** A write has failed, and retention has then freed some space. The next attempt may succeed. */
+class SpaceFreed extends CassioError {
+  constructor(
+    failure: CassioError,
+    readonly deleted: Deleted,
+  ) {
+    super(failure.code, failure.message, { advice: failure.advice })
+  }
 }
 
 export class Runner {
@@ -112,14 +135,15 @@ export class Runner {
 
   /**
    * Saves one point. One call may run at a time.
-   * @throws CassioError CASSIO_REFUSED during a full restore, or if another runner has taken over;
+   * @throws CassioError CASSIO_REFUSED during a full restore, if another runner has taken over, or
+   *   if the address has lost its points;
    *   CASSIO_LOCKED; CASSIO_CONFIG for a wrong key, or an address with other keyspaces;
    *   CASSIO_ABORTED; as the cluster and the bucket do.
    */
   backUp(options?: Omit<RunOptions, 'unlessWithinMs'>): Promise<SavedBackup>
   backUp(options: RunOptions): Promise<SavedBackup | RecentPoint>
   async backUp(options: RunOptions = {}): Promise<SavedBackup | RecentPoint> {
-    const { isFull = false, unlessWithinMs = 0, signal: stop } = options
+    const { isFull = false, startsOver = false, unlessWithinMs = 0, signal: stop } = options
     const { only } = this.options
     const clusterId = await this.cluster.connect(only)
     const lock = await this.takeLock(stop)
@@ -129,15 +153,25 @@ export class Runner {
         const nowMs = this.ports.clock.wallMs()
         const leavesFilesInPlace = this.options.leavesFilesInPlace === true
         const terms = { nowMs, isFull, leavesFilesInPlace, only }
-        const base = await this.latest.find(repository, clusterId, terms)
+        const reportedAtMs = await this.cluster.reportedAtMs(repository.address)
+        const finder = new LineFinder(repository, this.cluster, reportedAtMs)
+        const line = await finder.find(clusterId, isFull)
+        const latest = line.latest.at(-1)
+        const isEmpty = (latest ?? line.twin) === undefined
+        if (isEmpty && reportedAtMs !== undefined && !startsOver) {
+          throw vanished(repository.address, reportedAtMs)
+        }
+        const base = await this.latest.find(repository, line.name, terms)
         await this.announce()
         const recentAtMs = base.latestAtMs ?? -Infinity
         const isRecent = Math.abs(nowMs - recentAtMs) < unlessWithinMs
         if (isRecent && recentAtMs !== this.ownAtMs) return { recentAtMs }
-        return this.save({ repository, lock, base, signal }, clusterId)
+        const saved = await this.save({ repository, lock, finder, line, base, signal }, clusterId)
+        const isBehind = latest !== undefined && latest.takenAtMs < (reportedAtMs ?? 0)
+        return { ...saved, twin: line.twin, vanishedAtMs: isBehind ? reportedAtMs : undefined }
       })
     try {
-      return await repeatedIfCutIsLost(attempt)
+      return await repeated(attempt)
     } catch (error) {
       if (stop?.aborted) throw interrupted()
       throw lock.signal.aborted ? lockLost() : error
@@ -156,11 +190,11 @@ export class Runner {
   }
 
   /** @returns why the cluster has not got the report. */
-  private async report(takenAtMs?: number): Promise<CassioError | undefined> {
+  private async report(takenAtMs?: number, gaps?: PointGaps): Promise<CassioError | undefined> {
     const { everyMs } = this.options
     try {
       await this.cluster.connect()
-      await this.cluster.report({ to: this.repository.address, takenAtMs, everyMs })
+      await this.cluster.report({ to: this.repository.address, takenAtMs, everyMs, gaps })
       return undefined
     } catch (error) {
       if (error instanceof CassioError) return error
@@ -183,18 +217,19 @@ export class Runner {
   }
 
   private async save(run: Run, clusterId: string): Promise<SavedBackup> {
-    const { repository, base, signal } = run
+    const { repository, line, base, signal } = run
     const startMs = this.ports.clock.monotonicMs()
     const [reason, path] = typeof base.path === 'string' ? [base.path, []] : [undefined, base.path]
     // Retention needs a list from before the cut. An increment that turns out full has none.
     const segmentsBefore =
-      reason === undefined ? undefined : await repository.listSegments(clusterId)
+      reason === undefined ? undefined : await repository.listSegments(line.name)
     await this.refuseWhileRestoring()
     const previous = path.at(-1)?.manifest
     const cut = await this.cluster.takeCut({
       since: previous?.next,
       continued: previous?.keyspaces ?? [],
       only: this.options.only,
+      mayLackKeyspaces: true,
       keepsTombstonesFor: repository.address,
       signal,
     })
@@ -205,21 +240,23 @@ export class Runner {
       const message = `cluster ${cut.clusterId} has taken the place of cluster ${clusterId}`
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Try again.' })
     }
-    const written = await this.write(run, cut, cut.isIncrement ? path : [], segmentsBefore)
+    const written = await this.write(run, cut, cutAtMs, cut.isIncrement ? path : [], segmentsBefore)
     const { point, manifest } = written
     this.ownAtMs = point.takenAtMs
-    const reportProblem = await this.report(point.takenAtMs)
+    const reportProblem = await this.report(point.takenAtMs, gapsOf(manifest))
+    if (!cut.isIncrement && line.latest[0]) await this.cluster.letExpire(line.latest[0].chain)
     const { keepMs } = this.options
     const deleted =
       cut.isIncrement || keepMs === undefined
         ? undefined
-        : await applyRetention(repository, {
-            ...{ newest: point, keepMs, cutAtMs },
-            segmentsBefore: segmentsBefore ?? new Map(),
-          })
+        : await applyRetention(repository, { newest: point, keepMs, cutAtMs, segmentsBefore })
     return {
       ...{ ...written, deleted, reportProblem },
-      fullBecause: cut.isIncrement ? undefined : (reason ?? cut.fullBecause),
+      fullBecause: cut.isIncrement
+        ? undefined
+        : line.twin
+          ? 'it is the first of a new line'
+          : (reason ?? cut.fullBecause),
       packBytes: packBytesOf(manifest),
       clockAheadMs: cut.takenAtMs - cutAtMs,
       heldMs: cut.heldMs,
@@ -229,8 +266,14 @@ export class Runner {
   }
 
   /** Steps 3 and 4. It closes the cut. */
-  private async write(run: Run, cut: Cut, path: readonly Point[], segments: Sizes | undefined) {
-    const { repository, lock } = run
+  private async write(
+    run: Run,
+    cut: Cut,
+    cutAtMs: number,
+    path: readonly Point[],
+    segments: Sizes | undefined,
+  ) {
+    const { repository, lock, finder, line } = run
     const parent = path.at(-1)
     const point = nameOf(cut, parent, run)
     const writer = new PointWriter(repository, cut, point, this.options)
@@ -242,24 +285,55 @@ export class Runner {
       await writer.saveFiles(this.cluster, {
         inChain: () => this.latest.filesOf(repository, path),
         segmentsOf: async (upload) =>
-          listed
-            ? (listed.get(upload) ?? new Map())
-            : repository.listSegments(point.cluster, upload),
+          listed ? (listed.get(upload) ?? new Map()) : repository.listSegments(point.line, upload),
       })
     }
+    let isNoted: boolean
     try {
       await saveObjects().finally(() => cut.close())
+      await finder.checkStillOwn(line, point)
+      isNoted = await this.cluster.note(point)
       if (!(await lock.isHeld())) throw lockLost()
     } catch (error) {
       await this.cleanUp(point)
-      throw error
+      throw await this.afterFailedWrite(run, point, cutAtMs, error)
     }
-    const manifest = await writer.saveManifest(parent?.name).finally(async () => {
+    const aheadMs = Math.round(cut.takenAtMs - cutAtMs)
+    const facts = {
+      parent: parent?.name,
+      lineage: isNoted ? cut.lineage : undefined,
+      clockAheadMs: Math.abs(aheadMs) < CLOCKS_AGREE_MS ? undefined : aheadMs,
+    }
+    const manifest = await writer.saveManifest(facts).finally(async () => {
       const isHeld = await lock.isHeld().catch(() => false)
       const isLong = this.ports.clock.wallMs() - startMs >= LEFTOVER_MS / 2
       if (!isHeld || isLong) await this.withdrawIfIncomplete(point)
     })
+    await finder.checkStillOwn(line, point).catch(async (error) => {
+      if (!(error instanceof LineTaken)) throw error
+      await this.repository.delete(manifestName(point.name))
+      await this.cleanUp(point)
+      throw error
+    })
     return { point, manifest, leftOut: writer.leftOut, copiedFileBytes: writer.copiedFileBytes }
+  }
+
+  /**
+   * Applies retention if the bucket has not taken a write, since it may be full. Servers have no
+   * common error for that.
+   * @returns the error with which the attempt ends.
+   */
+  private async afterFailedWrite(run: Run, failed: PointName, cutAtMs: number, error: unknown) {
+    const { keepMs } = this.options
+    const { intactFull: newest } = run.base
+    if (!(error instanceof CassioError) || !error.code.startsWith('CASSIO_BUCKET_')) return error
+    if (keepMs !== undefined && newest !== undefined && (await run.lock.isHeld())) {
+      const deleted = await applyRetention(run.repository, { newest, keepMs, cutAtMs, failed })
+      if (deleted.objects > 0) return new SpaceFreed(error, deleted)
+    }
+    if (!isDiskFull(error.cause)) return error
+    const advice = 'Free some space there, or give a shorter --keep. The last two chains stay.'
+    return new CassioError(error.code, error.message, { advice })
   }
 
   /** A half-restored cluster must not become the latest point. */
@@ -304,21 +378,35 @@ export class Runner {
   }
 }
 
-async function repeatedIfCutIsLost<Result>(attempt: () => Promise<Result>): Promise<Result> {
+/** Repeats an attempt after the failures that a new cut mends. */
+async function repeated(
+  attempt: () => Promise<SavedBackup | RecentPoint>,
+): Promise<SavedBackup | RecentPoint> {
+  let freed: Deleted | undefined
   for (let cuts = 1; ; cuts += 1) {
     try {
-      return await attempt()
+      const done = await attempt()
+      return 'point' in done ? { ...done, deleted: sumOf(freed, done.deleted) } : done
     } catch (error) {
-      if (!(error instanceof LostCut) || cuts === CUTS_MAX) throw error
+      const mayPass = [LostCut, LineTaken, SpaceFreed].some((kind) => error instanceof kind)
+      if (!mayPass || cuts === CUTS_MAX) throw error
+      if (error instanceof SpaceFreed) freed = sumOf(freed, error.deleted)
     }
   }
 }
 
-function nameOf(cut: Cut, parent: Point | undefined, { repository, base }: Run): PointName {
+/** Only the later run of retention says whether something is left over. */
+function sumOf(earlier: Deleted | undefined, later: Deleted | undefined): Deleted | undefined {
+  if (earlier === undefined || later === undefined) return later ?? earlier
+  const sum = (field: 'chains' | 'objects' | 'bytes') => earlier[field] + later[field]
+  return { ...later, chains: sum('chains'), objects: sum('objects'), bytes: sum('bytes') }
+}
+
+function nameOf(cut: Cut, parent: Point | undefined, { repository, line, base }: Run): PointName {
   const { random } = repository
   const takenAtMs = Math.floor(cut.takenAtMs)
   if (parent !== undefined) return newPointName(parent.chain, parent.number + 1, takenAtMs, random)
-  const chain = newChainName(cut.clusterId, base.chainNumber, takenAtMs, random)
+  const chain = newChainName(line.name, base.chainNumber, takenAtMs, random)
   return newPointName(chain.name, 0, takenAtMs, random)
 }
 
@@ -329,6 +417,15 @@ function byUpload(segments: Sizes): Map<string, Map<string, number>> {
     uploads.set(upload, (uploads.get(upload) ?? new Map()).set(name, bytes))
   }
   return uploads
+}
+
+function vanished(address: string, reportedAtMs: number): CassioError {
+  const time = formatTime(reportedAtMs)
+  const message = `${address} has no backups of this cluster, but one was saved there at ${time}`
+  const advice =
+    'Check that its volume is mounted, and that this is the same machine or S3 server. ' +
+    'If the backups were removed on purpose, add --start-over once.'
+  return new CassioError('CASSIO_REFUSED', message, { advice })
 }
 
 function interrupted(): CassioError {

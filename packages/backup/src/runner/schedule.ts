@@ -1,7 +1,7 @@
 import { backoffMs } from '@cassiopeia/env'
 import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
 import { pause } from './pause'
-import type { Runner, RunnerPorts, SavedBackup } from './runner'
+import type { RecentPoint, Runner, RunnerPorts, RunOptions, SavedBackup } from './runner'
 
 /** The pauses after failures. They never exceed the interval. */
 const RETRY_MS_MIN = 5_000
@@ -25,6 +25,8 @@ export interface Schedule {
   readonly everyMs: number
   /** Whether the first point is a full backup. */
   readonly isFull?: boolean | undefined
+  /** See `RunOptions`. It holds only for the first point. */
+  readonly startsOver?: boolean | undefined
   readonly signal: AbortSignal
   onSaved(backup: SavedBackup): Promise<void> | void
   /** Another runner, or an earlier process, has taken a point at this time. */
@@ -39,18 +41,25 @@ export interface Schedule {
  * @throws CassioError for a wrong key, login, address or keyspace, if no run has succeeded yet.
  */
 export async function runSchedule(
-  runner: Runner,
+  runner: Pick<Runner, 'announce'> & {
+    backUp(options: RunOptions): Promise<SavedBackup | RecentPoint>
+  },
   { clock, timers }: RunnerPorts,
   schedule: Schedule,
 ): Promise<void> {
   const { everyMs, signal } = schedule
-  let { isFull } = schedule
+  let { isFull, startsOver } = schedule
   let hasWorked = false
   let failures = 0
   while (!signal.aborted) {
     let dueMs = clock.monotonicMs() + everyMs
     try {
-      const done = await runner.backUp({ isFull, unlessWithinMs: everyMs * RECENT_SHARE, signal })
+      const done = await runner.backUp({
+        isFull,
+        startsOver,
+        unlessWithinMs: everyMs * RECENT_SHARE,
+        signal,
+      })
       if ('point' in done) await schedule.onSaved(done)
       else {
         const nextInMs = everyMs - Math.max(0, clock.wallMs() - done.recentAtMs)
@@ -58,6 +67,7 @@ export async function runSchedule(
         schedule.onSkipped(done.recentAtMs, nextInMs)
       }
       isFull = false
+      startsOver = false
       hasWorked = true
       failures = 0
     } catch (error) {

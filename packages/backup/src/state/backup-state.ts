@@ -1,5 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
-import type { BackupReport } from '@cassiopeia/protocol'
+import type { BackupReport, PointGaps } from '@cassiopeia/protocol'
 import { controlOf } from '../common/control'
 
 /** The call needs a leader of the voters, whose election takes some seconds. */
@@ -12,6 +12,8 @@ export interface ReportedBackup {
   readonly takenAtMs?: number | undefined
   /** The interval of a schedule. Without it, a known schedule stays. */
   readonly everyMs?: number | undefined
+  /** What the new point lacks, if anything. */
+  readonly gaps?: PointGaps | undefined
 }
 
 /**
@@ -20,14 +22,24 @@ export interface ReportedBackup {
  */
 export async function reportBackup(
   client: CassioClient,
-  { to, takenAtMs, everyMs }: ReportedBackup,
+  { to, takenAtMs, everyMs, gaps }: ReportedBackup,
 ): Promise<void> {
   const report: BackupReport = {
     action: 'report',
     to,
     ...(takenAtMs !== undefined && { takenAtMs: Math.floor(takenAtMs) }),
     ...(everyMs !== undefined && { everyMs }),
+    ...(gaps !== undefined && { gaps }),
   }
+  await controlOf(client).call('backup-report', report, REPORT)
+}
+
+/**
+ * Reports that a point was restored and compared.
+ * @throws CassioError CASSIO_REFUSED for an unknown address, or below the feature level.
+ */
+export async function reportTest(client: CassioClient, to: string, ms: number): Promise<void> {
+  const report: BackupReport = { action: 'tested', to, restoreMs: Math.max(1, Math.round(ms)) }
   await controlOf(client).call('backup-report', report, REPORT)
 }
 

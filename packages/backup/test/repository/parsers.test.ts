@@ -2,7 +2,16 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
 import { decodeManifest, encodeManifest, type Manifest } from '../../src/repository/manifest'
-import { byAge, newChainName, newPointName, parsePointName } from '../../src/repository/names'
+import {
+  byAge,
+  lineName,
+  newChainName,
+  newMarkName,
+  newPointName,
+  parseLineName,
+  parseMarkName,
+  parsePointName,
+} from '../../src/repository/names'
 import { decodeIndex } from '../../src/repository/packs'
 import { decodeSavedFiles, encodeSavedFiles } from '../../src/repository/saved-files'
 import { expand, openObject, Seal, sealObject } from '../../src/repository/seal'
@@ -33,6 +42,11 @@ testSeeds('repository: manifests, lists and indexes: round trips, and damage', 1
   const manifest: Manifest = {
     ...{ clusterId: 'id', takenAtMs: count(), featureLevel: 4, partitionBits: 12 },
     ...(random.chance(0.5) && { access: random.bytes(9), parent: 'parent' }),
+    ...(random.chance(0.5) && {
+      lineage: { nodes: some(() => ['id', 'a:1'] as const), members: some(() => 'id') },
+      lacking: [{ name: 'cache', id: 257, replicationFactor: 1 }],
+      ...{ damagedFileCount: count(), clockAheadMs: -count() },
+    }),
     ...{ next: random.bytes(random.below(30)), cellCount: count(), cellBytes: count() },
     ...{ valueBytesMax: count(), fileCount: count(), fileBytes: count(), inPlaceCount: count() },
     packs: { records: packs(), cells: packs(), uploads: packs() },
@@ -78,7 +92,12 @@ testSeeds('repository: names: round trips, order, and other text', 10, async (se
   const chain = newChainName('id', random.below(1e6), time(), random)
   const [number, takenAtMs] = [random.below(2_000), time()]
   const point = newPointName(chain.name, number, takenAtMs, random)
-  expect(point).toMatchObject({ cluster: 'id', chain: chain.name, number, takenAtMs })
+  expect(point).toMatchObject({ line: 'id', chain: chain.name, number, takenAtMs })
+  const line = { clusterId: random.bytes(16).toString('hex'), number: 1 + random.below(3) }
+  expect(parseLineName(lineName(line.clusterId, line.number))).toEqual(line)
+  const mark = newMarkName(chain.name, takenAtMs, random)
+  expect([parseMarkName(mark)?.writtenAtMs, parsePointName(mark)]).toEqual([takenAtMs, undefined])
+  expect(parseMarkName(`${point.name}/manifest`)).toBeUndefined()
   expect(byAge(point, newPointName(chain.name, number + 1, time(), random))).toBeLessThan(0)
   for (let i = 0; i < 50; i++) {
     const name = mutated(Buffer.from(point.name), random).toString('latin1')

@@ -32,7 +32,7 @@ test('datacenters: a runner outside the home: holds are short, and late writes g
   expect(await site.run(west.get('late', { consistency: 'LOCAL_ONE' }))).toBe('west')
 })
 
-test('datacenters: a keyspace with another home: is saved, or the backup fails and names it', async () => {
+test('datacenters: a keyspace with another home: is saved, or the point says that it lacks it', async () => {
   await using site = await Site.start(9, SITES)
   const replicas = { factors: { west: 1 }, home: ['west'] }
   await site.run(site.client.keyspaces.create('far', replicas))
@@ -40,11 +40,12 @@ test('datacenters: a keyspace with another home: is saved, or the backup fails a
   expect((await site.backUp()).heldMs).toBeGreaterThan(250)
   site.cluster.cutDatacenter('west')
   await site.cluster.advance(10_000)
-  await expect(site.backUp()).rejects.toThrow('in these keyspaces: far')
+  const east = await site.clientIn('east')
+  const { manifest } = await site.backUp({}, east)
+  expect(manifest.lacking).toMatchObject([{ name: 'far' }])
 
   await using small = await Site.start(10, { node: NODE }, site)
-  await expect(small.restore()).rejects.toThrow('far had the replicas west=1 (home)')
-  await small.restore({ replicas: { replicationFactor: 1 } })
+  await small.restore({ atMs: manifest.takenAtMs - 1 })
   expect(await textsIn(small, 'far')).toEqual({ k0: 'far' })
 })
 

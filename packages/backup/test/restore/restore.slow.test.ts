@@ -326,7 +326,10 @@ describe(`restore (seed ${SEED})`, () => {
       changes: counts,
     })
     expect(await site.restore({ confirm })).toMatchObject({ outcome: 'declined' })
-    expect(confirm).toHaveBeenCalledWith(expect.objectContaining(counts))
+    expect(confirm).toHaveBeenCalledWith({
+      proposals: [],
+      changes: expect.objectContaining(counts),
+    })
     expect(await site.restore()).toMatchObject({ outcome: 'restored', changes: counts })
 
     expect(await site.contents()).toEqual({ ...expected, leased: expect.anything() })

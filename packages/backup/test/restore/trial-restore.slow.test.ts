@@ -1,9 +1,19 @@
-import { SimS3 } from '@cassiopeia/bucket'
+import { openBucket, SimS3 } from '@cassiopeia/bucket'
 import { CassioClient } from '@cassiopeia/client'
 import { copyKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { sha256Hex } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../test/seed'
-import { SECRET, Site } from './world'
+import {
+  checkPoints,
+  InPlaceCheck,
+  isComplete,
+  loadTest,
+  openPoint,
+  Repository,
+  Scratch,
+} from '../../src'
+import { all } from '../runner/world'
+import { KEY as BACKUP_KEY, SECRET, Site } from './world'
 
 const IN_BUCKET = { files: 's3://acme/files', filesKeep: '1s' }
 /** Enough chunks for a list of hashes. */
@@ -69,13 +79,14 @@ test('restore: in place, and the original deletes the objects: reads and restore
   const { objects, original } = await savedOriginal(true)
   const trial = await start(objects, {}, original)
   trial.s3.faults = { isDown: true }
-  expect((await trial.restore()).changes.files.added).toBe(1)
+  expect((await trial.restore()).changes).toMatchObject({ files: { added: 1 }, uncheckedFiles: 1 })
   trial.s3.faults = {}
   await deleteFile(original)
   expect(objects.size).toBe(0)
   const message = expect.stringMatching(/is missing\. The file was restored in place.*--files-keep/)
   await expect(trial.contents()).rejects.toMatchObject({ code: 'CASSIO_CORRUPT', message })
   expect(statusOf(trial).problems).toContainEqual(expect.objectContaining({ message }))
+  expect((await trial.restore()).changes.leftOut.files).toBe(1)
   await trial.run(trial.client.files.delete(KEY))
   for (const site of [trial, original]) {
     const { files, leftOut } = (await site.restore()).changes
@@ -104,4 +115,36 @@ test('restore: only root may tell nodes which objects to read and delete', async
     expect(await app.files.delete(KEY)).toBeDefined()
     await app.disconnect()
   })
+})
+
+test('files in place that are gone: --verify, --test, a restore and its repetition all say so', async () => {
+  const { objects, original } = await savedOriginal(true)
+  const ports = original.cluster.clientPorts()
+  const repository = new Repository(original.bucket, ports.random, { key: BACKUP_KEY })
+  const { clusterId } = statusOf(original)
+  const check = ({ cluster, s3 }: typeof original) =>
+    new InPlaceCheck((address) => openBucket(address, cluster.clientPorts(), s3))
+  const verify = async () => {
+    const points = checkPoints(repository, clusterId, { readsAll: true, inPlace: check(original) })
+    return (await original.run(all(points))).map(({ inPlace }) => inPlace)
+  }
+  expect(await verify()).toEqual([{ count: 1, gone: 0 }])
+  original.s3.faults = { expiredKeys: ['simulated'] }
+  expect(await verify()).toMatchObject([{ problem: { code: 'CASSIO_BUCKET_REFUSED' } }])
+  original.s3.faults = {}
+  await deleteFile(original)
+  await original.backUp({ leavesFilesInPlace: true })
+  expect(await verify()).toEqual([{ count: 1, gone: 1 }, undefined])
+
+  const fresh = await start(objects, {}, original)
+  const [first] = await repository.points(clusterId)
+  const options = { isOnce: true, atMs: first!.takenAtMs }
+  expect(isComplete((await fresh.restore(options)).changes)).toBe(false)
+  expect(await fresh.restore(options)).toMatchObject({ outcome: 'done-before', wasComplete: false })
+  const own = fresh.cluster.clientPorts()
+  const scratch = new Scratch(own, '/')
+  const point = await openPoint(repository, first!, scratch)
+  const terms = { ports: own, scratch, inPlace: check(fresh) }
+  const tested = await fresh.run(loadTest().testPoint(fresh.client, point, terms))
+  expect(tested).toMatchObject({ isPassed: false, differences: 0, inPlace: { gone: 1 } })
 })

@@ -5,9 +5,8 @@ import { type ClusterOptions, type SimulatedCluster, startCluster } from '../../
 import {
   type CellPage,
   CollectionDigest,
-  choosePoint,
-  openPoint,
   Repository,
+  RepositorySource,
   type RestoreOptions,
   type RestoreResult,
   type SavedPoint,
@@ -19,10 +18,12 @@ import { ClientCluster } from '../../src/runner/client-cluster'
 import { Runner, type RunnerOptions, type SavedBackup } from '../../src/runner/runner'
 
 export const SECRET = 'a secret of more than twenty characters'
-const KEY = Buffer.from('0123456789abcdef'.repeat(4))
+export const KEY: Buffer = Buffer.from('0123456789abcdef'.repeat(4))
 
 export interface RunOptions extends Partial<RestoreOptions> {
   readonly login?: ClientOptions
+  readonly cluster?: string
+  readonly atMs?: number
   /** Changes the point before it is used. */
   readonly alter?: (point: SavedPoint) => SavedPoint
 }
@@ -83,13 +84,21 @@ export class Site {
     const client = new CassioClient({ contactPoints: this.cluster.contactPoints, ports, ...login })
     const repository = new Repository(this.bucket, ports.random, { key: KEY })
     const scratch = new Scratch(ports, '/')
-    const open = async (name: string | undefined) =>
-      alter(await openPoint(repository, await choosePoint(repository, { name }), scratch))
-    const source = { address: repository.address, choice: '', open }
+    const chooseLine = () => Promise.reject(new Error('no line can be proposed'))
+    const source = new RepositorySource(repository, {
+      ...options,
+      ports,
+      scratch,
+      choice: '',
+      chooseLine,
+    })
+    const open = source.open.bind(source)
+    source.open = async (...call) => alter(await open(...call))
     const confirm = async () => true
     const result = client
       .connect()
       .then(() => restore(client, source, { ports, scratch, confirm, ...options }))
+      .finally(() => source.close())
       .finally(() => client.disconnect())
     return { process, result }
   }

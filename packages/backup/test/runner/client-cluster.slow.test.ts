@@ -131,5 +131,5 @@ test('runner: a new cluster at the address of a lost one: is backed up into a fo
   await start()
   const { fullBecause } = await until('the new cluster is saved', () => runner.backUp())
   expect(fullBecause).toMatch(/the first of this cluster/)
-  expect(await repository.clusters()).toHaveLength(2)
+  expect(await repository.lines()).toHaveLength(2)
 })

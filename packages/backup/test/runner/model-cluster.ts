@@ -12,10 +12,11 @@ import {
   CELL_STAMP_AT,
   CellFlag,
   cellBytes,
+  type Keyspace,
   sha256Of,
   writeCell,
 } from '@cassiopeia/protocol'
-import { type Cut, type CutOptions, MemoryCells } from '../../src'
+import { type Cut, type CutOptions, MemoryCells, type PointName } from '../../src'
 import type { LiveCluster, RunLock } from '../../src/runner/live-cluster'
 import type { ReportedBackup } from '../../src/state/backup-state'
 
@@ -62,6 +63,12 @@ export class ModelCluster implements LiveCluster {
   fullBecause: string | undefined
   failure: CassioError | undefined
   afterCut: (() => void) | undefined
+  /** False is a cluster below the feature level, or a runner of 0.4.0. */
+  keepsHistory = true
+  /** The keyspaces of the next cuts, which have no cells. */
+  keyspaces: Keyspace[] = []
+  lacking: Keyspace[] | undefined
+  private readonly history = new Set<string>()
   private readonly cells = new Map<string, Buffer>()
   private version = 0
   private holder: AbortController | undefined
@@ -70,6 +77,18 @@ export class ModelCluster implements LiveCluster {
     private readonly simulation: Simulation,
     readonly id: string = 'c1'.repeat(16),
   ) {}
+
+  /** Returns a copy with the same id, as from snapshots of all disks. */
+  twin(): ModelCluster {
+    const twin = new ModelCluster(this.simulation, this.id)
+    for (const [key, cell] of this.cells) twin.cells.set(key, cell)
+    for (const [key, file] of this.files) twin.files.set(key, file)
+    for (const [atMs, snapshot] of this.snapshots) twin.snapshots.set(atMs, snapshot)
+    for (const name of this.history) twin.history.add(name)
+    twin.reports.push(...this.reports)
+    twin.version = this.version
+    return twin
+  }
 
   /** @param value Undefined deletes the key. */
   set(name: string | Buffer, value: string | Buffer | undefined): void {
@@ -148,6 +167,9 @@ export class ModelCluster implements LiveCluster {
     return {
       ...{ clusterId: this.id, takenAtMs, featureLevel: 4, access: Buffer.from('users'), next },
       ...{ isIncrement, fullBecause: this.fullBecause, heldMs: 1, partitionBits: PARTITION_BITS },
+      lineage: { nodes: [['a', 'a:1']], members: ['a'] },
+      keyspaces: this.keyspaces.map((keyspace) => ({ ...keyspace, isWhole: true })),
+      lacking: this.lacking,
       whole: MemoryCells.of([...cells, ...chunks], PARTITION_BITS),
       records: () => source.records(),
       cells: () => source.cells(),
@@ -170,4 +192,19 @@ export class ModelCluster implements LiveCluster {
   async report(backup: ReportedBackup): Promise<void> {
     this.reports.push(backup)
   }
+
+  async reportedAtMs(): Promise<number | undefined> {
+    return this.reports.flatMap(({ takenAtMs }) => takenAtMs ?? []).at(-1)
+  }
+
+  async hasNoted({ name }: PointName): Promise<boolean> {
+    return this.history.has(name)
+  }
+
+  async note({ name }: PointName): Promise<boolean> {
+    if (this.keepsHistory) this.history.add(name)
+    return this.keepsHistory
+  }
+
+  async letExpire(): Promise<void> {}
 }

@@ -5,7 +5,12 @@ import { type CellPage, MemoryCells, type PointName, Scratch } from '../../src'
 import { openPoint } from '../../src/repository/open-point'
 import { Repository } from '../../src/repository/repository'
 import { type CheckedPoint, checkPoints } from '../../src/repository/verify'
-import { Runner, type RunnerOptions, type SavedBackup } from '../../src/runner/runner'
+import {
+  Runner,
+  type RunnerOptions,
+  type RunOptions,
+  type SavedBackup,
+} from '../../src/runner/runner'
 import { ModelCluster, PARTITION_BITS } from './model-cluster'
 
 export const KEY: Buffer = Buffer.from('0123456789abcdef'.repeat(4))
@@ -29,7 +34,7 @@ export class World {
   cluster: ModelCluster
   /** The objects that were written a second time, with other bytes. */
   readonly overwritten: string[] = []
-  private readonly scratch: Scratch
+  readonly scratch: Scratch
   private count = 0
 
   /** @param key Null: the backups are not encrypted. */
@@ -71,8 +76,11 @@ export class World {
   }
 
   /** One run in a new process. */
-  backUp({ isFull, ...options }: RunnerOptions & { isFull?: boolean } = {}): Promise<SavedBackup> {
-    return this.run(() => this.start(options).runner.backUp({ isFull }))
+  backUp(
+    options: RunnerOptions & Pick<RunOptions, 'isFull' | 'startsOver'> = {},
+  ): Promise<SavedBackup> {
+    const { isFull, startsOver } = options
+    return this.run(() => this.start(options).runner.backUp({ isFull, startsOver }))
   }
 
   /** Sets and deletes some keys. */

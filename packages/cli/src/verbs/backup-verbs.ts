@@ -16,6 +16,7 @@ export const backup: Verb = {
     },
     { name: 'keyspace', value: 'NAME', summary: 'only this keyspace, at an address of its own' },
     { name: 'full', summary: 'begin a new chain with a full backup' },
+    { name: 'start-over', summary: 'go on although the address has lost its earlier backups' },
     { name: 'files-in-place', summary: 'do not copy files that the nodes keep in a bucket' },
     { name: 'stop', summary: 'save nothing, and tell the cluster to expect no more backups there' },
   ],
@@ -29,7 +30,7 @@ export const backup: Verb = {
     'credentials. Without --keyspace, a point has all keyspaces that are not dropped. ' +
     'Once a day it saves everything, and otherwise only changes. With --every it goes ' +
     'on after failures, and ends with exit code 0 at SIGTERM. The exit code is 1 if the point ' +
-    'lacks a file that is damaged in the cluster.',
+    'lacks a file that is damaged in the cluster, or a keyspace whose replicas are down.',
   takesConsistency: false,
   isWrite: true,
   endsInOrder: true,
@@ -42,21 +43,34 @@ export const backup: Verb = {
 
 export const backups: Verb = {
   name: 'backups',
-  summary: 'list the points of backups, or read them all back',
+  summary: 'list the points of backups, read them all back, or test a restore',
   operands: [{ name: 'ADDRESS' }],
   options: [
     KEY_FILE_OPTION,
     UNENCRYPTED_OPTION,
     CLUSTER_OPTION,
     { name: 'verify', summary: 'read and check every byte' },
+    { name: 'test', summary: 'restore the latest point into a temporary node, and compare it' },
+    { name: 'skip-in-place', summary: 'do not look for the files of --files-in-place' },
   ],
-  examples: ['backups s3://acme/db --key-file backup.key', 'backups /backup/db --verify'],
+  examples: [
+    'backups s3://acme/db --key-file backup.key',
+    'backups /backup/db --verify',
+    'backups s3://acme/db --test',
+  ],
   notes:
     'Needs no cluster. Without --verify it checks the manifests, and that their packs are there. ' +
-    'The exit code is 1 if a point cannot be restored.',
+    'The exit code is 1 if a point cannot be restored, or if the latest one is incomplete. ' +
+    '--test needs space for all data in TMPDIR. If it reaches the cluster, cassio status shows ' +
+    'when it last succeeded.',
   takesConsistency: false,
-  isOffline: () => true,
+  endsInOrder: true,
+  isOffline: (input) => !input.flag('test'),
   run(call) {
+    if (call.input.flag('test')) {
+      const { runTest } = require('./backup/run-test') as typeof import('./backup/run-test')
+      return runTest(call)
+    }
     const { listPoints } = require('./backup/list-points') as typeof import('./backup/list-points')
     return listPoints(call)
   },

@@ -21,11 +21,17 @@ export const restore: Verb = {
       value: 'REPLICAS',
       summary: 'for keyspaces that are created: 3, or east=3,west=3 (default: as saved)',
     },
+    {
+      name: 'rename-datacenters',
+      value: 'NAMES',
+      summary: 'for keyspaces that are created: OLD=NEW, as in east=north,west=south',
+    },
     { name: 'home-only', summary: 'do not wait for datacenters outside the home' },
     { name: 'prefix', value: 'PREFIX', summary: 'only keys that begin with this', isData: true },
     { name: 'missing', summary: 'only add what the cluster lacks; change and delete nothing' },
     { name: 'dry-run', summary: 'only count what would be added, changed and deleted' },
     { name: 'yes', summary: 'do not ask for confirmation, for scripts' },
+    { name: 'accept', summary: "take the plan's proposals for the cluster, point and replicas" },
     { name: 'once', summary: 'for jobs: restore only into a new cluster, and only once' },
     { name: 'skip-users', summary: 'leave out the users of the backup' },
     { name: 'skip-fences', summary: 'write the keys without their fences' },
@@ -40,8 +46,10 @@ export const restore: Verb = {
     'restore /backup/db --at 2026-12-18T16:30Z --to old.jsonl.gz',
   ],
   notes:
-    'The cluster may have any size. If it has data, the command shows what it would add, change ' +
-    'and delete, and asks. A restore is not atomic: stop the writers, unless you use --missing. ' +
+    'The cluster may have any size. The command shows one plan with all that must be decided, ' +
+    'and with what it would add, change and delete, and asks. The exit code is 1 if files, ' +
+    'collections or keyspaces have not come back. A restore is not atomic: ' +
+    'stop the writers, unless you use --missing. ' +
     'To continue an interrupted restore, repeat its command, on any machine.',
   takesConsistency: false,
   isWrite: true,

@@ -1,17 +1,20 @@
-import { type CheckedPoint, checkPoints, matchingClusters } from '@cassiopeia/backup'
+import { type CheckedPoint, checkPoints, gapsOf, labelOf, matchingLines } from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
-import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
+import { DEFAULT_KEYSPACE, describeGaps } from '@cassiopeia/protocol'
 import { formatBytes } from '../../output/units'
 import { FileProgress } from '../transfer/progress'
 import type { VerbCall, VerbOutcome } from '../verb'
-import { openRepository } from './open-repository'
-import { counted, keyspacesOf, pointToJson } from './render-backup'
+import { backupPorts, inPlaceCheckOf, openRepository } from './open-repository'
+import { counted, keyspacesOf, pointToJson, renderInPlace } from './render-backup'
+import { atOption } from './render-plan'
 
 /** `cassio backups ADDRESS`. */
 export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
   const { input, print, note, style } = call
-  const repository = openRepository(call)
+  const ports = backupPorts()
+  const repository = openRepository(call, ports)
   const readsAll = input.flag('verify')
+  const inPlace = inPlaceCheckOf(call, ports)
   const progress = new FileProgress(call, undefined)
   let readBytes = 0
   const onRead = (bytes: number) => {
@@ -19,37 +22,51 @@ export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
     progress.update(readBytes)
   }
   const points: CheckedPoint[] = []
-  for (const cluster of await matchingClusters(repository, input.text('cluster'))) {
-    for await (const point of checkPoints(repository, cluster, { readsAll, onRead })) {
+  const lines = await matchingLines(repository, input.text('cluster'))
+  for (const line of lines) {
+    for await (const point of checkPoints(repository, line, { readsAll, inPlace, onRead })) {
       points.push(point)
     }
   }
-  const problems = points.flatMap(({ problem }) => problem ?? [])
-  const lacksKey = problems.filter(({ code }) => code === 'CASSIO_CONFIG')
-  if (lacksKey.length > 0 && lacksKey.length === points.length) throw lacksKey[0]
+  const lacksKey = ({ problem }: CheckedPoint) => problem?.code === 'CASSIO_CONFIG'
+  if (points.length > 0 && points.every(lacksKey)) throw points[0]!.problem
   let shown = DEFAULT_KEYSPACE
   for (const [i, point] of points.entries()) {
-    const isFirst = point.cluster !== points[i - 1]?.cluster
-    const title = isFirst ? `cluster ${point.cluster}\n${style.dim(row(TITLES))}\n` : ''
+    const isFirst = point.line !== points[i - 1]?.line
+    const title = isFirst
+      ? `cluster ${labelOf(point.line, lines)}\n${style.dim(row(TITLES))}\n`
+      : ''
     if (isFirst) shown = DEFAULT_KEYSPACE
     const names = keyspacesOf(point)?.join(', ') ?? shown
     const change = names === shown ? '' : `${style.dim(`keyspaces from here on: ${names}`)}\n`
     shown = names
     const { problem } = point
-    const state = problem ? style.red(problem.message) : readsAll ? 'intact' : ''
+    const fault = faultOf(point) ?? gapsIn(point)
+    const state = fault ? style.red(fault) : readsAll ? 'intact' : ''
     await print(title + change + row([...cellsOf(point), state]), {
       ...pointToJson(point),
-      verified: readsAll && problem === undefined,
+      verified: readsAll && faultOf(point) === undefined,
       problem: problem ? { code: problem.code, message: problem.message } : null,
+      inPlace: point.inPlace
+        ? { ...point.inPlace, problem: point.inPlace.problem?.message ?? null }
+        : null,
     })
   }
   const all = counted(points.length, 'point')
-  if (problems.length > 0) {
-    note(`${problems.length} of ${all} cannot be restored. ${adviceOn(points)}`)
-    return 'missing'
-  }
+  const remarks = remarksOn(points, lines)
+  for (const remark of remarks) note(remark)
+  if (remarks.length > 0) return 'missing'
   if (readsAll) note(`read ${all} (${formatBytes(readBytes)}), and found no damage`)
   return 'found'
+}
+
+function faultOf({ problem, inPlace }: CheckedPoint): string | undefined {
+  return problem?.message ?? (inPlace && renderInPlace(inPlace))
+}
+
+function gapsIn({ manifest }: CheckedPoint): string | undefined {
+  const gaps = manifest && gapsOf(manifest)
+  return gaps && `lacks ${describeGaps(gaps)}`
 }
 
 const TITLES = Object.freeze(['taken', 'kind', 'data', 'packs', 'large files', ''])
@@ -65,8 +82,38 @@ function row([taken, kind, ...rest]: readonly string[]): string {
   return [taken!.padEnd(20), kind!.padEnd(9), ...sizes, rest[3]].join('  ').trimEnd()
 }
 
-function adviceOn(points: readonly CheckedPoint[]): string {
-  return points.at(-1)!.problem === undefined
-    ? 'The latest one is not among them.'
-    : 'Save everything anew with: cassio backup ADDRESS --full'
+/** One sentence for each reason for the exit code 1. */
+function remarksOn(points: readonly CheckedPoint[], lines: readonly string[]): string[] {
+  const remarks: string[] = []
+  const share = (is: (point: CheckedPoint) => unknown, what: string) => {
+    const { length } = points.filter(is)
+    if (length > 0) remarks.push(`${length} of ${counted(points.length, 'point')} ${what}`)
+  }
+  const isLatest = (i: number) => points[i]!.line !== points[i + 1]?.line
+  const areOlder = points.every(({ problem }, i) => problem === undefined || !isLatest(i))
+  share(
+    ({ problem }) => problem,
+    `cannot be restored.${areOlder ? ' The latest one is not among them.' : ''}`,
+  )
+  share(({ inPlace }) => inPlace?.gone, 'would restore without some files that were left in place.')
+  share(
+    ({ inPlace }) => inPlace?.problem,
+    "cannot be checked without access to the nodes' bucket. To do without: --skip-in-place",
+  )
+  for (const line of lines) {
+    const own = points.filter((point) => point.line === line)
+    const [latest, intact] = [own.at(-1), own.filter(({ problem }) => !problem).at(-1)]
+    const cluster = lines.length > 1 ? ` of cluster ${labelOf(line, lines, 8)}` : ''
+    if (latest?.problem !== undefined) {
+      const way = intact
+        ? `The last intact one is ${atOption(intact)}.`
+        : 'No earlier one is intact.'
+      remarks.push(
+        `The latest point${cluster} is among them. ${way} ` +
+          'If that cluster still has its data, save everything anew: cassio backup ADDRESS --full',
+      )
+    } else if (latest && gapsIn(latest))
+      remarks.push(`The latest point${cluster} ${gapsIn(latest)}.`)
+  }
+  return remarks
 }

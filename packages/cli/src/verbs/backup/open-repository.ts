@@ -1,5 +1,5 @@
 import { resolve } from 'node:path'
-import { Repository } from '@cassiopeia/backup'
+import { InPlaceCheck, Repository } from '@cassiopeia/backup'
 import { openBucket, parseBucketAddress } from '@cassiopeia/bucket'
 import { nodePortsWithHttp, type Ports } from '@cassiopeia/env'
 import { configError, readSecretFile } from '../../commands/secret'
@@ -24,6 +24,13 @@ export function openRepository(call: VerbCall, ports: Ports = backupPorts()): Re
   return new Repository(bucket, ports.random, { key: readKey(call), signal: call.request.signal })
 }
 
+/** Returns the check of files in place; undefined with `--skip-in-place`. */
+export function inPlaceCheckOf(call: VerbCall, ports: Ports): InPlaceCheck | undefined {
+  if (call.input.flag('skip-in-place')) return undefined
+  const open = (address: string) => openBucket(address, ports, { variables: call.environment })
+  return new InPlaceCheck(open, call.request.signal)
+}
+
 /** The path of the key file; undefined if there is none. */
 export function keyFileOf({ input, environment }: VerbCall): string | undefined {
   const path = input.text('key-file')
@@ -33,7 +40,7 @@ export function keyFileOf({ input, environment }: VerbCall): string | undefined 
 }
 
 /** A key that was pasted from a password manager may have gained spaces or lines around it. */
-function readKey(call: VerbCall): Buffer | undefined {
+export function readKey(call: VerbCall): Buffer | undefined {
   const path = keyFileOf(call)
   if (path === undefined) return undefined
   const key = readSecretFile(path, 'the key file').trim()

@@ -1,7 +1,8 @@
-import { choosePoint, matchingClusters, type PointName, type Repository } from '@cassiopeia/backup'
-import { formatTime } from '@cassiopeia/env'
+import { type LineFacts, type Repository, RepositorySource, type Scratch } from '@cassiopeia/backup'
+import type { Ports } from '@cassiopeia/env'
 import { parseDuration } from '../../output/units'
 import { invalid, type VerbCall } from '../verb'
+import { lineToJson, renderLines } from './render-plan'
 
 const TIME =
   /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)? ?(Z|UTC|[+-]\d\d:?\d\d)$/i
@@ -24,34 +25,52 @@ export function parseMoment(text: string, nowMs: number): number {
   )
 }
 
-/**
- * Finds the point that `--cluster` and `--at` mean. Among several clusters it asks the user.
- * @param except A cluster that is not meant unless `--cluster` names it.
- */
-export async function askForPoint(
-  { input, ask }: VerbCall,
-  repository: Repository,
-  atMs: number | undefined,
-  except?: string,
-): Promise<PointName> {
-  const given = input.text('cluster')
-  const found = await matchingClusters(repository, given)
-  const clusters = found.filter((id) => given !== undefined || id !== except)
-  if (clusters.length === 0) {
-    const message = `${repository.address} has backups only of this cluster itself`
-    throw invalid(message, 'Give the address to which the former cluster has written.')
+export interface SourceParts {
+  readonly repository: Repository
+  readonly ports: Ports
+  readonly scratch: Scratch
+  /** The id of the cluster that the command is connected to, if any. */
+  readonly ownId?: string | undefined
+  /** In place of `--cluster`. */
+  readonly cluster?: string | undefined
+}
+
+/** Returns the source of the point that `--cluster` and `--at` mean. The caller must close it. */
+export function sourceOf(call: VerbCall, parts: SourceParts): RepositorySource {
+  const { input } = call
+  const { repository, ports, scratch, cluster = input.text('cluster') } = parts
+  return new RepositorySource(repository, {
+    ...{ ports, scratch, cluster },
+    atMs: input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs())),
+    choice: JSON.stringify([input.text('cluster'), input.text('at')]),
+    // A new cluster may have begun its own backups at the same address.
+    skipsOwn: input.flag('once'),
+    isReadOnly: input.flag('dry-run'),
+    chooseLine: (lines) => askForLine(call, parts, lines),
+  })
+}
+
+/** A job cannot answer, also if it has a terminal. */
+export function askerOf({ input, ask }: VerbCall): VerbCall['ask'] {
+  return input.flag('once') ? undefined : ask
+}
+
+async function askForLine(
+  call: VerbCall,
+  { repository: { address }, ownId }: SourceParts,
+  lines: readonly LineFacts[],
+): Promise<LineFacts> {
+  const ask = askerOf(call)
+  const rows = renderLines(lines, ownId)
+  if (ask === undefined) {
+    const json = { lines: lines.map((line) => lineToJson(line, lines, ownId)) }
+    call.note([`${address} has these backups:`, ...rows.map((row) => `  ${row}`)].join('\n'), json)
+    const labels = lines.map(({ label }) => `cluster ${label}`).join(' and ')
+    throw invalid(`${address} has backups of ${labels}`, 'Choose one with --cluster ID.')
   }
-  if (clusters.length === 1) return choosePoint(repository, { cluster: clusters[0], atMs })
-  // The error lists the clusters.
-  if (ask === undefined || input.flag('once')) return choosePoint(repository, { cluster: given })
-  const lines: string[] = []
-  for (const [i, id] of clusters.entries()) {
-    const latest = await repository.latestPoint(id)
-    lines.push(`  ${i + 1}  ${id}  ${latest ? `until ${formatTime(latest.takenAtMs)}` : ''}\n`)
-  }
-  const question = `${repository.address} has backups of these clusters:\n${lines.join('')}`
-  const answer = await ask(`${question}Which one? Type its number: `)
-  const cluster = clusters[Number(answer) - 1]
-  if (cluster !== undefined) return choosePoint(repository, { cluster, atMs })
-  throw invalid(`type a number from 1 to ${clusters.length}, or give --cluster ID`)
+  const list = rows.map((row, i) => `  ${i + 1}  ${row}\n`).join('')
+  const answer = await ask(`${address} has these backups:\n${list}Which one? Type its number: `)
+  const line = lines[Number(answer) - 1]
+  if (line !== undefined) return line
+  throw invalid(`type a number from 1 to ${lines.length}, or give --cluster ID`)
 }

@@ -1,12 +1,16 @@
-import type { CheckedPoint, SavedBackup } from '@cassiopeia/backup'
+import {
+  type CheckedPoint,
+  CLOCKS_AGREE_MS,
+  gapsOf,
+  type InPlaceReport,
+  parseLineName,
+  type SavedBackup,
+} from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
 import { type CassioError, DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { formatBytes, formatDuration } from '../../output/units'
 
 /** Texts and JSON about points. Pure. */
-
-/** Clocks that differ by less do little harm to backups. */
-const CLOCK_WARNING_MS = 600_000
 
 export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
@@ -40,6 +44,24 @@ export function warningsOf(backup: SavedBackup): string[] {
   const warnings = leftOut.damaged.map(
     (sha256) => `the point lacks the file ${sha256}, which is damaged in the cluster; put it again`,
   )
+  for (const { name } of backup.manifest.lacking ?? []) {
+    warnings.push(`the point lacks the keyspace ${name}: too many of its replicas are down`)
+  }
+  if (backup.twin !== undefined) {
+    const { clusterId, number } = parseLineName(backup.point.line)
+    const time = formatTime(backup.twin.takenAtMs)
+    warnings.push(
+      `the point of ${time} has this cluster's id, but is not in its past: a clone or a ` +
+        'datacenter that was given up has saved it, or this cluster has lost data since. Those ' +
+        `backups stay as they are, and these are --cluster ${clusterId.slice(0, 8)}.${number}`,
+    )
+  }
+  if (backup.vanishedAtMs !== undefined) {
+    warnings.push(
+      `the address lacks the point of ${formatTime(backup.vanishedAtMs)} that was saved there; ` +
+        'was its volume changed, or put back from a copy?',
+    )
+  }
   if (leftOut.inBucket.length > 0) {
     const files = counted(leftOut.inBucket.length, 'file')
     warnings.push(
@@ -53,7 +75,7 @@ export function warningsOf(backup: SavedBackup): string[] {
         'while they were cut off',
     )
   }
-  if (Math.abs(clockAheadMs) >= CLOCK_WARNING_MS) {
+  if (Math.abs(clockAheadMs) >= CLOCKS_AGREE_MS) {
     const [gap, side] = [Math.abs(clockAheadMs), clockAheadMs > 0 ? 'ahead of' : 'behind']
     warnings.push(
       `the cluster's clock is ${formatDuration(gap)} ${side} this machine's; ` +
@@ -85,10 +107,11 @@ export function backupToJson(backup: SavedBackup): object {
 }
 
 export function pointToJson(point: CheckedPoint): object {
-  const { name, cluster, number, takenAtMs, manifest, packBytes } = point
+  const { name, line, number, takenAtMs, manifest, packBytes } = point
   return {
     point: name,
-    cluster,
+    cluster: parseLineName(line).clusterId,
+    line,
     kind: number === 0 ? 'full' : 'increment',
     takenAtMs,
     cells: manifest?.cellCount ?? null,
@@ -97,7 +120,15 @@ export function pointToJson(point: CheckedPoint): object {
     files: manifest?.fileCount ?? null,
     fileBytes: manifest?.fileBytes ?? null,
     keyspaces: keyspacesOf(point) ?? null,
+    gaps: (manifest && gapsOf(manifest)) ?? null,
   }
+}
+
+/** Says what is wrong with the files that a point has left in place, if anything. */
+export function renderInPlace({ count, gone, problem }: InPlaceReport): string | undefined {
+  const files = `${counted(count, 'file')} in place`
+  if (gone > 0) return `${gone.toLocaleString('en')} of ${files} ${gone === 1 ? 'is' : 'are'} gone`
+  return problem && `${files} cannot be checked: ${problem.message}`
 }
 
 /** The names of a point's keyspaces; undefined if its manifest cannot be read. */

@@ -24,8 +24,8 @@ export function renderChanges(changes: Changes, isDone: boolean): string {
 }
 
 /** Sentences on what the point has, but the cluster does not get. */
-export function remarksOn(leftOut: Changes['leftOut']): string[] {
-  const { expired, leased, held, files, collections } = leftOut
+export function remarksOn({ leftOut, uncheckedFiles }: Changes): string[] {
+  const { expired, leased, held, files, collections, users, sqlSchemas, earlier } = leftOut
   const keys = [
     ...(expired > 0 ? [counted(expired, 'expired key')] : []),
     ...(leased > 0 ? [`${counted(leased, 'key')} of leases`] : []),
@@ -37,6 +37,24 @@ export function remarksOn(leftOut: Changes['leftOut']): string[] {
       ? [`Left out: ${counted(files, 'file')} whose content was damaged or gone.`]
       : []),
     ...collections.map(remarkOnCollection),
+    ...(earlier > 0 ? ['Left out: files or collections in an earlier run of this restore.'] : []),
+    ...(uncheckedFiles > 0
+      ? [
+          `Not checked: ${counted(uncheckedFiles, 'file')} in place, whose bucket has not ` +
+            'answered the nodes. See cassio status.',
+        ]
+      : []),
+    ...(users.length > 0
+      ? [
+          `Left alone: the passwords and grants of ${users.join(', ')}, which this cluster had ` +
+            'already. A second restore sets them back to the point.',
+        ]
+      : []),
+    ...sqlSchemas.map(
+      (keyspace) =>
+        `Left alone: the SQL schema of the keyspace ${keyspace}, which is not that of the point. ` +
+        'The rows of a dropped table appear once you have created it again.',
+    ),
   ]
 }
 

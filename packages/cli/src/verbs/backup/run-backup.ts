@@ -1,7 +1,11 @@
+import { statSync } from 'node:fs'
 import {
   type BackupProgress,
   ClientCluster,
+  gapsOf,
+  type Repository,
   Runner,
+  type RunOptions,
   runSchedule,
   type SavedBackup,
   stopBackups,
@@ -14,10 +18,12 @@ import { renderError } from '../../output/error'
 import { renderFileProgress } from '../../output/transfer'
 import { formatDuration } from '../../output/units'
 import { invalid, type VerbCall, type VerbOutcome } from '../verb'
-import { backupPorts, keyFileOf, openRepository } from './open-repository'
+import { backupPorts, keyFileOf, openRepository, readKey } from './open-repository'
 import { backupToJson, renderBackup, warningsOf } from './render-backup'
 
 const EVERY_MS_MIN = 1_000
+/** A shorter `--keep` is probably a mistake, such as 6m for six months. */
+const KEEP_MS_USUAL = 86_400_000
 
 /** `cassio backup ADDRESS`. */
 export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
@@ -26,6 +32,7 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
   const everyMs = durationOf(call, 'every', EVERY_MS_MIN)
   const keepMs = input.durationMs('keep')
   const isFull = input.flag('full')
+  const startsOver = input.flag('start-over')
   const only = input.text('keyspace')
   if (only === '') throw invalid('--keyspace needs a name')
   const ports = backupPorts()
@@ -38,25 +45,33 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
       'Make a key with: cassio secret > backup.key. Keep a copy of it at another place.',
     )
   }
-  const runner = new Runner(new ClientCluster(client, ports), repository, ports, {
+  if (keepMs !== undefined && keepMs < KEEP_MS_USUAL) {
+    note(
+      `warning: --keep ${input.text('keep')} lets you go back only ${formatDuration(keepMs)} ` +
+        'before the last full backup. m means minutes; for months give days, such as 180d',
+    )
+  }
+  const cluster = new ClientCluster(client, ports)
+  const options = {
     ...{ everyMs, keepMs, only },
     leavesFilesInPlace: input.flag('files-in-place'),
     onProgress: progressOf(call),
     onWait: () => note(`waiting for another backup to ${repository.address}`),
-  })
+  }
+  const runner = withCurrentKey(call, repository, (own) => new Runner(cluster, own, ports, options))
   const show = async (backup: SavedBackup) => {
     await print(renderBackup(backup), backupToJson(backup))
     for (const warning of warningsOf(backup)) note(`warning: ${warning}`)
   }
   if (everyMs === undefined) {
     await call.connect()
-    const backup = await runner.backUp({ isFull, signal })
+    const backup = (await runner.backUp({ isFull, startsOver, signal })) as SavedBackup
     await show(backup)
-    return backup.leftOut.damaged.length > 0 ? 'missing' : 'found'
+    return gapsOf(backup.manifest) === undefined ? 'found' : 'missing'
   }
   note(`saving a point in ${repository.address} every ${formatDuration(everyMs)}`)
   await runSchedule(runner, ports, {
-    ...{ everyMs, isFull, signal },
+    ...{ everyMs, isFull, startsOver, signal },
     onSaved: show,
     onSkipped: (atMs, nextInMs) =>
       note(
@@ -71,8 +86,34 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
   return 'found'
 }
 
+/**
+ * Returns a runner that reads the key file before each run, so that a schedule follows a change of
+ * the key. A file that can be read only once, such as a pipe, keeps its first key.
+ */
+function withCurrentKey(
+  call: VerbCall,
+  repository: Repository,
+  create: (own: Repository) => Runner,
+) {
+  let current = repository
+  let runner = create(current)
+  return {
+    announce: () => runner.announce(),
+    async backUp(options: RunOptions) {
+      const path = keyFileOf(call)
+      if (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile()) {
+        const next = current.withKey(readKey(call)!)
+        // A runner remembers the chain, which it must not continue with another key.
+        if (next !== current) runner = create(next)
+        current = next
+      }
+      return runner.backUp(options)
+    },
+  }
+}
+
 async function stop(call: VerbCall, address: string): Promise<VerbOutcome> {
-  const others = ['every', 'keep', 'keyspace', 'full', 'files-in-place']
+  const others = ['every', 'keep', 'keyspace', 'full', 'start-over', 'files-in-place']
   const other = others.find((name) => call.input.flag(name))
   if (other !== undefined) throw invalid(`--stop and --${other} exclude each other`)
   await stopBackups((await call.connect()) as CassioClient, address)

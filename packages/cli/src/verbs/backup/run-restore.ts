@@ -1,31 +1,27 @@
 import { tmpdir } from 'node:os'
 import {
-  type Changes,
-  choosePoint,
+  DamagedObject,
+  isComplete,
   loadRestore,
-  openPoint,
   type Replicas,
+  type RepositorySource,
   type RestoreOptions,
   type RestoreResult,
-  type RestoreSource,
   Scratch,
 } from '@cassiopeia/backup'
 import type { CassioClient } from '@cassiopeia/client'
-import { formatTime, type Ports, processClock } from '@cassiopeia/env'
-import { DEFAULT_KEYSPACE, parseFactors } from '@cassiopeia/protocol'
-import { ProgressMeter } from '@cassiopeia/transfer'
-import { renderTransfer } from '../../output/transfer'
+import { formatTime, type Ports } from '@cassiopeia/env'
+import { CassioError, DEFAULT_KEYSPACE, parseFactors } from '@cassiopeia/protocol'
 import { formatBytes, formatDuration } from '../../output/units'
 import { interrupted } from '../transfer/progress'
 import { invalid, type VerbCall, type VerbInput, type VerbOutcome } from '../verb'
+import { confirmPlan, showPlan } from './confirm-plan'
 import { exportToFile } from './export-point'
 import { backupPorts, openRepository } from './open-repository'
-import { askForPoint, parseMoment } from './point-choice'
+import { parseMoment, sourceOf } from './point-choice'
+import { atOption } from './render-plan'
 import { remarksOn, renderChanges, renderPoint } from './render-restore'
-
-const POLL_MS = 250
-/** Without a terminal, as in a job, progress is a line at this interval. */
-const LOG_EVERY_MS = 30_000
+import { RestoreProgress } from './restore-progress'
 
 /** The options that cannot be given with each of these. */
 const EXCLUDED: Readonly<Record<string, readonly string[]>> = Object.freeze({
@@ -38,8 +34,10 @@ const EXCLUDED: Readonly<Record<string, readonly string[]>> = Object.freeze({
     'ignore-space',
     'as',
     'rf',
+    'rename-datacenters',
     'home-only',
   ],
+  rf: ['rename-datacenters'],
   once: ['keyspace', 'prefix', 'missing', 'yes'],
   cancel: ['at', 'keyspace', 'prefix', 'missing', 'dry-run', 'once', 'to'],
 })
@@ -51,43 +49,65 @@ export async function runRestore(call: VerbCall): Promise<VerbOutcome> {
   const ports = backupPorts()
   if (input.flag('cancel')) return cancel(call, ports)
   checkKeyspaceIsNamed(call)
-  const atMs = input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs()))
+  // A wrong option is reported before any node is asked.
+  input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs()))
   const repository = openRepository(call, ports)
+  const client = input.flag('to') ? undefined : ((await call.connect()) as CassioClient)
+  const ownId = client?.clusterMap().clusterId
   const scratch = new Scratch(ports, tmpdir())
+  const source = sourceOf(call, { repository, ports, scratch, ownId })
   const progress = new RestoreProgress(call)
+  let isUnfinished = false
   try {
-    if (input.flag('to')) {
-      const point = await openPoint(repository, await askForPoint(call, repository, atMs), scratch)
-      if (!input.flag('json')) call.note(`using ${renderPoint(point, ports.clock.wallMs())}`)
-      return await exportToFile(call, point, scratch)
-    }
-    const client = (await call.connect()) as CassioClient
-    // A new cluster may have begun its own backups at the same address.
-    const except = input.flag('once') ? client.clusterMap().clusterId : undefined
-    const source: RestoreSource = {
-      address: repository.address,
-      choice: JSON.stringify([input.text('cluster'), input.text('at')]),
-      async open(name) {
-        const chosen = await (name === undefined
-          ? askForPoint(call, repository, atMs, except)
-          : choosePoint(repository, { name }))
-        return openPoint(repository, chosen, scratch)
-      },
-    }
-    const options = optionsOf(call, ports, scratch, progress)
+    if (client === undefined) return await restoreToFile(call, source, ports, scratch)
+    const options = optionsOf(call, { ports, scratch, source, progress, ownId })
     const result = await loadRestore().restore(client, source, options)
     progress.stop()
-    return await printResult(call, result, progress.elapsedMs)
+    return await printResult(call, result, source, progress.elapsedMs)
   } catch (error) {
     progress.stop()
-    if (!progress.hasWritten) throw error
+    const { hasWritten } = progress
+    const damage = await withWayOut(error, source, hasWritten)
+    if (damage !== undefined) throw damage
+    if (!hasWritten) throw error
+    isUnfinished = true
     const message = 'the restore is unfinished; to continue it, repeat the command'
     if (call.request.signal.aborted) throw interrupted(call, undefined, `interrupted: ${message}`)
     call.note(message)
     throw error
   } finally {
+    await source.close(isUnfinished)
     await scratch.close()
   }
+}
+
+async function restoreToFile(
+  call: VerbCall,
+  source: RepositorySource,
+  ports: Ports,
+  scratch: Scratch,
+): Promise<VerbOutcome> {
+  const point = await source.open(undefined)
+  const { proposals } = source
+  call.note(`using ${renderPoint(point, ports.clock.wallMs())}`)
+  showPlan(call, source, point, proposals, undefined)
+  if (await confirmPlan(call, { proposals })) return exportToFile(call, point, scratch)
+  await call.print('nothing was exported', { outcome: 'declined', point: point.name })
+  return 'missing'
+}
+
+/**
+ * Repeating the command does not get past a damaged object.
+ * @returns the error with the way to an earlier point; undefined for any other error.
+ */
+async function withWayOut(error: unknown, source: RepositorySource, hasWritten: boolean) {
+  if (!(error instanceof DamagedObject)) return undefined
+  const earlier = await source.pointWithout(error).catch(() => undefined)
+  const cancel = hasWritten || source.isContinued ? 'Type cassio restore --cancel. ' : ''
+  const advice = earlier
+    ? `The last point without this object is ${atOption(earlier)}. Restore that one.`
+    : error.advice
+  return new CassioError(error.code, error.message, { advice: cancel + advice })
 }
 
 function checkOptions(input: VerbInput): void {
@@ -116,12 +136,16 @@ function checkKeyspaceIsNamed({ input, hostKeyspace = DEFAULT_KEYSPACE }: VerbCa
   )
 }
 
-function optionsOf(
-  call: VerbCall,
-  ports: Ports,
-  scratch: Scratch,
-  progress: RestoreProgress,
-): RestoreOptions {
+interface RestoreParts {
+  readonly ports: Ports
+  readonly scratch: Scratch
+  readonly source: RepositorySource
+  readonly progress: RestoreProgress
+  readonly ownId: string | undefined
+}
+
+function optionsOf(call: VerbCall, parts: RestoreParts): RestoreOptions {
+  const { ports, scratch, source, progress, ownId } = parts
   const { input, note } = call
   const prefix = input.data('prefix')
   return {
@@ -130,6 +154,7 @@ function optionsOf(
     keyspace: input.text('keyspace'),
     as: input.text('as'),
     replicas: input.parsed('rf', parseReplicas),
+    datacenterNames: input.parsed('rename-datacenters', parseDatacenterNames),
     isHomeOnly: input.flag('home-only'),
     onlyMissing: input.flag('missing'),
     isOnce: input.flag('once'),
@@ -137,8 +162,7 @@ function optionsOf(
     skipsUsers: input.flag('skip-users'),
     skipsFences: input.flag('skip-fences'),
     ignoresSpace: input.flag('ignore-space'),
-    onPoint(point, done) {
-      if (input.flag('json')) return
+    onPoint(point, done, proposals) {
       if (prefix !== undefined && !input.flag('keyspace') && point.keyspaces !== undefined) {
         note('--prefix concerns the default keyspace. For another one, add --keyspace NAME.')
       }
@@ -148,11 +172,12 @@ function optionsOf(
           ? `using ${which}`
           : `continuing at ${Math.floor(done * 100)}% with ${which}`,
       )
+      showPlan(call, source, point, proposals, ownId)
     },
     onPass: (kind, pass) => progress.follow(kind, pass),
     confirm(plan) {
       progress.stop()
-      return confirm(call, plan)
+      return confirmPlan(call, plan)
     },
   }
 }
@@ -161,24 +186,21 @@ function parseReplicas(text: string): Replicas {
   return /^\d+$/.test(text) ? { replicationFactor: Number(text) } : { factors: parseFactors(text) }
 }
 
-async function confirm({ input, ask, client }: VerbCall, plan: Changes): Promise<boolean> {
-  if (input.flag('yes')) return true
-  const changes = renderChanges(plan, false)
-  if (ask === undefined) {
-    const line = changes.replaceAll('\n', '; ').replaceAll('  ', ' ')
-    throw invalid(
-      `the cluster has data, and there is no terminal to confirm this: ${line}`,
-      'To skip the question, add --yes.',
-    )
+/** Reads OLD=NEW,OLD=NEW. @throws RangeError. */
+export function parseDatacenterNames(text: string): Map<string, string> {
+  const pairs = text.split(',').map((pair) => pair.split('=').map((name) => name.trim()))
+  if (pairs.some((pair) => pair.length !== 2 || pair.includes(''))) {
+    throw new RangeError(`${JSON.stringify(text)} is not a list like east=north,west=south`)
   }
-  const { address } = client.clusterMap().members[0]!
-  const answer = await ask(`${changes}\nChange the cluster of ${address}? Type yes to continue: `)
-  return answer.trim().toLowerCase() === 'yes'
+  const names = new Map(pairs as [string, string][])
+  if (new Set(names.values()).size === pairs.length) return names
+  throw new RangeError(`${JSON.stringify(text)} has a name twice on one side`)
 }
 
 async function printResult(
   { print, note, input }: VerbCall,
   result: RestoreResult,
+  source: RepositorySource,
   elapsedMs: number,
 ): Promise<VerbOutcome> {
   const { outcome } = result
@@ -186,8 +208,11 @@ async function printResult(
     const { from, point, activeAtMs } = result.record
     const time = formatTime(activeAtMs)
     const text = `nothing to do: this cluster was restored from ${from} at ${time}`
-    await print(text, { outcome, point })
-    return 'found'
+    const { wasComplete: complete } = result
+    await print(text, { outcome, point, complete })
+    if (complete) return 'found'
+    note('That restore has left out files, collections or keyspaces. Its output names them.')
+    return 'missing'
   }
   const { point, changes, requiredTls } = result
   const { name, clusterId: cluster, takenAtMs } = point
@@ -197,6 +222,7 @@ async function printResult(
     cluster,
     takenAtMs,
     ...changes,
+    complete: isComplete(changes),
     elapsedMs: Math.round(elapsedMs),
   }
   if (outcome === 'declined') {
@@ -210,14 +236,23 @@ async function printResult(
     ? `restored ${size} in ${formatDuration(elapsedMs)}`
     : `${size} would be written`
   await print(`${renderChanges(changes, isDone)}\n${last}`, json)
-  for (const remark of remarksOn(changes.leftOut)) note(remark)
+  for (const remark of remarksOn(changes)) note(remark)
+  for (const name of changes.leftOut.keyspaces) {
+    const earlier = await source.pointWith(name).catch(() => undefined)
+    const way = earlier ? ` An earlier point has them: --keyspace ${name} ${atOption(earlier)}` : ''
+    note(`Left out: the keys of the keyspace ${name}, which the point lacks.${way}`)
+  }
+  const { added, changed, unchanged } = changes.keys
+  if (input.flag('prefix') && added + changed + unchanged === 0 && !source.isContinued) {
+    note('warning: the point has no key with this prefix')
+  }
   if (isDone && input.flag('keyspace') && changes.keyspaces.added > 0 && mayHaveUsers) {
     note('The keyspace is new, so no user has a grant in it: cassio grant --keyspace')
   }
   if (isDone && requiredTls && !input.flag('prefix') && !input.flag('keyspace')) {
     note('The cluster of the backup required TLS. A restore does not set that: cassio tls require')
   }
-  return changes.leftOut.collections.length > 0 ? 'missing' : 'found'
+  return isComplete(changes) ? 'found' : 'missing'
 }
 
 async function cancel({ connect, print }: VerbCall, ports: Ports): Promise<VerbOutcome> {
@@ -228,41 +263,4 @@ async function cancel({ connect, print }: VerbCall, ports: Ports): Promise<VerbO
       : 'no restore is unfinished'
   await print(text, { cancelled })
   return cancelled > 0 ? 'found' : 'missing'
-}
-
-type Pass = Parameters<NonNullable<RestoreOptions['onPass']>>
-
-/** Shows the progress of each pass of a restore. */
-class RestoreProgress {
-  hasWritten = false
-  private readonly startedMs = processClock.nowMs()
-  private timer: NodeJS.Timeout | undefined
-
-  constructor(private readonly call: VerbCall) {}
-
-  get elapsedMs(): number {
-    return processClock.nowMs() - this.startedMs
-  }
-
-  follow(kind: Pass[0], pass: Pass[1]): void {
-    const { isWatched, showProgress, note } = this.call
-    this.stop()
-    this.hasWritten ||= kind === 'write'
-    const doing = kind === 'write' ? 'restoring' : 'comparing'
-    const meter = new ProgressMeter(processClock.nowMs, (progress, ...pace) => {
-      const text = `${doing} ${renderTransfer(progress, ...pace)}`
-      if (isWatched) showProgress(text)
-      else note(text, { pass: kind, ...progress })
-    })
-    const read = () => {
-      const { keys, bytes } = pass.changes
-      const count = keys.added + keys.changed + keys.deleted + keys.unchanged
-      return { keys: count, bytes, share: pass.progress.done }
-    }
-    this.timer = setInterval(() => meter.update(read), isWatched ? POLL_MS : LOG_EVERY_MS)
-  }
-
-  stop(): void {
-    clearInterval(this.timer)
-  }
 }

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CommandWorld, run, SECRET } from '../../access/command-world'
 
@@ -21,6 +21,9 @@ describe('cassio restore', () => {
     expect(await on(fresh, 'backup @')).toMatchObject({ code: 0 })
     const unclear = await on(fresh, 'restore @')
     expect(unclear).toMatchObject({ code: 2, err: expect.stringContaining('--cluster ID') })
+    expect(unclear.err).toMatch(/backups of 2 clusters\n.* B, on .*\n.* empty, on .*this cluster\n/)
+    expect(unclear.err).toContain('add --accept')
+    expect((await on(fresh, 'restore @ --dry-run')).out).toMatch(/^keys: {2}3 to add/)
     const { code, out } = await on(fresh, 'restore @ --once --json')
     expect([code, JSON.parse(out)]).toMatchObject([0, { outcome: 'restored', keys: { added: 3 } }])
     expect((await on(fresh, 'get user/2')).out).toContain('b')
@@ -30,6 +33,35 @@ describe('cassio restore', () => {
     })
     expect((await on(old, 'restore @ --once')).code).toBe(2)
     expect((await on(old, 'status')).out).toMatch(/^last backup to .*db: (just now|.* ago)$/m)
+  })
+
+  test('backups --test: restores its own line, and status and the metrics show that', async () => {
+    expect(await on(old, 'backups @ --test')).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^restored 3 keys, 0 files, .* in .*\n.*: 0 differences\npassed$/),
+    })
+    expect((await on(old, 'status')).out).toMatch(/^ {2}last tested .*: restored in \d/m)
+    expect(old.cluster.node(0).reports.metrics()).toMatch(/^cassiopeia_backup_test_age_seconds\{/m)
+    expect((await on(fresh, 'status')).out).not.toContain('last tested')
+  })
+
+  test('a damaged latest point: each command names the last intact one, and --accept takes it', async () => {
+    const own = join(old.directory, 'damaged')
+    const save = async () => JSON.parse((await on(old, `backup ${own} --full --json`)).out)
+    const [intact, latest] = [await save(), await save()]
+    const at = `--at ${new Date(intact.takenAtMs).toISOString()}`
+    const pack = join(own, latest.point, 'cells-000000')
+    writeFileSync(pack, readFileSync(pack).fill(0, 9, 19))
+    const refused = { code: 2, err: expect.stringContaining(at) }
+    expect(await on(old, `restore ${own}`)).toMatchObject(refused)
+    expect((await on(old, `backups ${own} --test`)).code).toBe(1)
+    rmSync(pack)
+    expect(await on(old, `restore ${own} --yes`)).toMatchObject(refused)
+    expect(await on(old, `backups ${own}`)).toMatchObject({ ...refused, code: 1 })
+    expect(await on(old, `backups ${own} --test`)).toMatchObject({ code: 1, out: refused.err })
+    const { code, out } = await on(old, `restore ${own} --accept --json`)
+    expect([code, JSON.parse(out)]).toMatchObject([0, { point: intact.point, complete: true }])
+    expect(readdirSync(own, { recursive: true }).join()).not.toContain('reading')
   })
 
   test('after a wrong delete-prefix: it shows the plan, and needs --yes without a terminal', async () => {
@@ -92,6 +124,7 @@ describe('cassio restore', () => {
     [['restore', address, '--as', 'x'], /--as needs --keyspace/],
     [['restore', address, '--keyspace', ''], /--keyspace needs a name/],
     [['restore', address, '--rf', 'many'], /--rf: /],
+    [['restore', address, '--rename-datacenters', 'a=x,b=x'], /a name twice/],
     [['restore'], /needs ADDRESS/],
     [['restore', address, '--prefix', ''], /the prefix is empty/],
     [['restore', address, '--once', '--missing'], /exclude each other/],

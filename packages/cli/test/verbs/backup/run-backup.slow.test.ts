@@ -2,6 +2,7 @@ import { mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { startCluster } from '@cassiopeia/server'
+import { until } from '../../../../../test/integration/world'
 import { main } from '../../../src/main'
 import { fakeIo } from '../../fake-io'
 
@@ -77,4 +78,33 @@ test('backups: a pack that is cut off: exit code 1, and its name; the next backu
   })
   expect((await run('backup @plain --unencrypted')).out).toMatch(/why full: the backup is damaged/)
   expect((await run('backup @plain --stop')).out).toMatch(/expects no more backups/)
+})
+
+test('backup: the address has lost its points: is refused until --start-over; --keep 6m warns', async () => {
+  await run('backup @volume --unencrypted')
+  rmSync(join(directory, 'volume'), { recursive: true })
+  expect(await run('backup @volume --unencrypted --keep 2w')).toMatchObject({
+    code: 2,
+    err: expect.stringMatching(/^error CASSIO_REFUSED.*\n.*is mounted/),
+  })
+  expect(await run('backup @volume --unencrypted --start-over --keep 6m')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('m means minutes'),
+  })
+})
+
+test('backup --every: the key file changes: the schedule goes on with the new key', async () => {
+  const path = join(directory, 'changing')
+  writeFileSync(path, KEY)
+  const io = fakeIo('')
+  const line = `backup ${directory}/rekeyed --key-file ${path} --every 1s --json`
+  const schedule = main([...line.split(' '), '--contact', cluster.contactPoints.join()], io)
+  const points = () => io.out().split('\n').length - 1
+  await until('the first point is saved', () => points() > 0)
+  writeFileSync(path, 'a1'.repeat(32))
+  expect((await run('backup @rekeyed --key-file @changing --full')).code).toBe(0)
+  const before = points()
+  await until('the schedule saves another point', () => points() > before)
+  process.emit('SIGTERM')
+  expect(await schedule).toBe(0)
 })

@@ -1,6 +1,8 @@
-import { choosePoint } from '../../src'
+import { openBucket } from '@cassiopeia/bucket'
+import { CassioError } from '@cassiopeia/protocol'
+import { checkPoints, choosePoint, Repository, RepositorySource, Runner } from '../../src'
 import { EPOCH_MS, ModelCluster } from '../runner/model-cluster'
-import { DAY_MS, HOUR_MS, World } from '../runner/world'
+import { all, DAY_MS, HOUR_MS, KEY, World } from '../runner/world'
 
 const keepMs = 3 * DAY_MS
 
@@ -139,4 +141,76 @@ test('retention: a full backup that cannot be read back, or no --keep: nothing i
   world.s3.faults = {}
   await world.backUp()
   expect(world.names(/^/)).toEqual(expect.arrayContaining(before))
+})
+
+test('retention: a full disk and a shorter --keep: expired chains and their files go, and the run ends', async () => {
+  const world = new World()
+  const { cluster, simulation } = world
+  const { ports, disk } = simulation.process('cron')
+  const repository = new Repository(openBucket('/backup', ports), ports.random)
+  const night = async (keepMs: number) => {
+    await simulation.advance(DAY_MS)
+    for (const file of cluster.files.values()) cluster.deleteFile(file)
+    world.putFile(20_000)
+    return world.run(() => new Runner(cluster, repository, ports, { keepMs }).backUp())
+  }
+  disk.faults.quotaBytes = 95_000
+  for (let i = 0; i < 4; i++) await night(14 * DAY_MS)
+  await expect(night(14 * DAY_MS)).rejects.toMatchObject({
+    advice: expect.stringContaining('a shorter --keep'),
+  })
+  expect(await world.run(() => repository.points(cluster.id))).toHaveLength(4)
+
+  expect((await night(DAY_MS)).deleted).toMatchObject({ chains: 3 })
+
+  const checked = await world.run(() =>
+    all(checkPoints(repository, cluster.id, { readsAll: true })),
+  )
+  expect(checked.map(({ problem }) => problem)).toEqual([undefined, undefined])
+})
+
+test('retention: a write fails while the newest chain is damaged: the older ones stay', async () => {
+  const world = new World()
+  await days(world, 3)
+  world.s3.objects.delete(world.names(/\/000003-[^/]+\/000000-.*cells-000000/)[0]!)
+  const before = world.names(/^/)
+  const { ports } = world.simulation.process('full')
+  const bucket = openBucket('s3://acme', ports, world.s3)
+  bucket.put = () => Promise.reject(new CassioError('CASSIO_BUCKET_REFUSED', 'over its quota'))
+  const repository = new Repository(bucket, ports.random, { key: KEY })
+  const runner = new Runner(world.cluster, repository, ports, { keepMs: 1 })
+  await expect(world.run(() => runner.backUp())).rejects.toThrow('over its quota')
+  expect(world.names(/^/)).toEqual(before)
+})
+
+test('retention: a point that is being restored: stays for days, and a day after an interruption', async () => {
+  const world = new World()
+  await days(world, 1)
+  const { ports } = world.simulation.process('restore')
+  const source = new RepositorySource(world.repository, {
+    ...{ ports, scratch: world.scratch, choice: '' },
+    chooseLine: () => Promise.reject(new Error('there is only one')),
+  })
+  await world.run(() => source.open(undefined))
+  await days(world, 5)
+  expect((await daysKept(world)).slice(0, 3)).toEqual([0, 0.5, 2])
+  await source.close(true)
+  await days(world, 1)
+  expect((await daysKept(world))[0]).toBe(0)
+  await days(world, 1)
+  expect([(await daysKept(world))[0], world.names(/reading/)]).toEqual([4, []])
+})
+
+test('retention: later points lack a keyspace: its last chain stays until it is saved again', async () => {
+  const world = new World()
+  const { cluster } = world
+  const cache = [{ name: 'cache', id: 257, replicationFactor: 1 }]
+  cluster.keyspaces = cache
+  await days(world, 2)
+  Object.assign(cluster, { keyspaces: [], lacking: cache })
+  await days(world, 6)
+  expect((await daysKept(world)).slice(0, 3)).toEqual([1, 1.5, 4])
+  Object.assign(cluster, { keyspaces: cache, lacking: undefined })
+  await days(world, 4)
+  expect((await daysKept(world))[0]).toBe(8)
 })

@@ -1,4 +1,4 @@
-import type { Entry, StoredValue } from '@cassiopeia/client'
+import type { StoredValue } from '@cassiopeia/client'
 import { unpack } from '@cassiopeia/protocol'
 
 /**
@@ -8,13 +8,18 @@ import { unpack } from '@cassiopeia/protocol'
  */
 
 const SQL_PREFIX = Buffer.from('sql/')
+export const SQL_SCHEMA_KEY: Buffer = Buffer.from('sql/.schema')
 
 export function isSqlKey(key: Buffer): boolean {
   return SQL_PREFIX.equals(key.subarray(0, SQL_PREFIX.length))
 }
 
 /** Whether an entry expires, and is a map with only the mark, whose field has an empty name. */
-export function isSqlDeletion({ value, expiresAtMs }: Entry): boolean {
+export function isSqlDeletion(entry: {
+  readonly value: unknown
+  readonly expiresAtMs?: number | undefined
+}): boolean {
+  const { value, expiresAtMs } = entry
   const { kind, bytes } = value as StoredValue
   if (kind !== 'messagePack' || expiresAtMs === undefined) return false
   try {

@@ -1,0 +1,78 @@
+import type { Ports, Timer } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { type MarkName, newMarkName } from './names'
+import type { Repository } from './repository'
+
+/**
+ * Keeps retention away from a chain that is being restored. The restore may run in another cluster
+ * than the backups, so the two meet only in the repository: the reader stores an empty object in
+ * the chain's folder, whose name has the time.
+ */
+
+/** A mark outlasts its reader for this long, so that an interrupted restore can be continued. */
+export const MARK_LIFE_MS = 24 * 3_600_000
+const RENEW_EVERY_MS = 3_600_000
+/** A restore does not wait longer for a bucket that takes no writes. */
+const REQUEST_MS = 10_000
+
+/** Pure. A mark from a clock that is far ahead must not keep its chain for years. */
+export function isMarkValid({ writtenAtMs }: MarkName, nowMs: number): boolean {
+  return Math.abs(nowMs - writtenAtMs) < MARK_LIFE_MS
+}
+
+export class ReaderMark {
+  /** Why the chain is not protected, as with credentials that may only read. */
+  problem: CassioError | undefined
+  private name: string | undefined
+  private timer: Timer | undefined
+  private writing: Promise<void> = Promise.resolve()
+
+  private constructor(
+    private readonly repository: Repository,
+    private readonly chain: string,
+    private readonly ports: Pick<Ports, 'clock' | 'timers'>,
+  ) {}
+
+  /** A failure is in `problem`, and does not stop the reader. */
+  static async set(
+    repository: Repository,
+    chain: string,
+    ports: Pick<Ports, 'clock' | 'timers'>,
+  ): Promise<ReaderMark> {
+    const mark = new ReaderMark(repository, chain, ports)
+    await mark.renew()
+    return mark
+  }
+
+  /** Stops renewing the mark, and leaves it until it lapses. It may be called twice. */
+  leave(): void {
+    this.timer?.cancel()
+  }
+
+  /** It may be called twice, and never rejects. */
+  async remove(): Promise<void> {
+    this.leave()
+    await this.writing
+    await this.replace(undefined)
+  }
+
+  private renew(): Promise<void> {
+    const { repository, chain, ports } = this
+    const name = newMarkName(chain, Math.floor(ports.clock.wallMs()), repository.random)
+    this.timer = ports.timers.after(RENEW_EVERY_MS, () => void this.renew())
+    this.writing = repository.writeEmpty(name, REQUEST_MS).then(
+      () => this.replace(name),
+      (error) => {
+        if (error instanceof CassioError) this.problem = error
+      },
+    )
+    return this.writing
+  }
+
+  private async replace(name: string | undefined): Promise<void> {
+    const former = this.name
+    this.name = name
+    // Retention deletes a mark that stays.
+    if (former !== undefined) await this.repository.delete(former, REQUEST_MS).catch(() => {})
+  }
+}

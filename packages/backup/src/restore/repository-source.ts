@@ -1,0 +1,162 @@
+import type { Ports } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import type { Scratch } from '../cells/scratch'
+import { readContents } from '../contents/read-contents'
+import { choosePoint, labelOf, matchingLines, pointIn } from '../repository/choose-point'
+import { lastIntactPoint, lastPointWith } from '../repository/earlier-point'
+import { DamagedObject, isDamage, undefinedIfUnreadable } from '../repository/errors'
+import { type PointName, parseLineName } from '../repository/names'
+import { openPoint } from '../repository/open-point'
+import { ReaderMark } from '../repository/reader-mark'
+import type { Repository } from '../repository/repository'
+import type { SavedPoint } from '../repository/saved-point'
+import { type LineFacts, proposeLine, type TargetFacts } from './propose-line'
+import type { RestoreSource } from './restore'
+import type { Proposal } from './restore-plan'
+
+/** A larger point counts as having data, and is not read to find that out. */
+const EMPTY_BYTES_MAX = 4 * 1024 * 1024
+
+export interface SourceOptions {
+  readonly ports: Pick<Ports, 'clock' | 'timers'>
+  readonly scratch: Scratch
+  /** See `PointChoice`. */
+  readonly cluster?: string | undefined
+  readonly atMs?: number | undefined
+  /** See `RestoreSource`. */
+  readonly choice: string
+  /** Passes over the target's own lines, unless `cluster` names them. */
+  readonly skipsOwn?: boolean | undefined
+  /** Leaves no `ReaderMark`. */
+  readonly isReadOnly?: boolean | undefined
+  /** Decides between lines of which none can be proposed. */
+  chooseLine(lines: readonly LineFacts[]): Promise<LineFacts>
+}
+
+/** Finds the point that the user means, and keeps retention away from it. */
+export class RepositorySource implements RestoreSource {
+  readonly address: string
+  readonly choice: string
+  readonly proposals: Proposal[] = []
+  /** Whether the point is that of an unfinished restore. */
+  isContinued = false
+  private opened: { readonly name: PointName; readonly point: SavedPoint } | undefined
+  private mark: ReaderMark | undefined
+
+  constructor(
+    private readonly repository: Repository,
+    private readonly options: SourceOptions,
+  ) {
+    this.address = repository.address
+    this.choice = options.choice
+  }
+
+  /** Why retention may delete the point while it is read. */
+  get markProblem(): CassioError | undefined {
+    return this.mark?.problem
+  }
+
+  async open(name: string | undefined, target?: TargetFacts): Promise<SavedPoint> {
+    const { repository } = this
+    const { atMs, scratch } = this.options
+    this.isContinued = name !== undefined
+    if (name !== undefined) return this.openMarked(await choosePoint(repository, { name }))
+    const wanted = await pointIn(repository, await this.findLine(target), atMs)
+    try {
+      return await this.openMarked(wanted)
+    } catch (damage) {
+      if (!isDamage(damage)) throw damage
+      const proposed = await lastIntactPoint(repository, wanted, scratch)
+      if (proposed === undefined) throw damage
+      this.proposals.push({ about: 'point', damaged: wanted, damage, proposed })
+      return this.openMarked(proposed)
+    }
+  }
+
+  /**
+   * Returns the last point that does not need the pack whose bytes were found to be wrong.
+   * Undefined if there is none, or if the error is another one.
+   */
+  async pointWithout(error: unknown): Promise<PointName | undefined> {
+    const { opened, repository, options } = this
+    if (!(error instanceof DamagedObject) || opened === undefined) return undefined
+    if (!error.object.startsWith(`${opened.name.chain}/`)) return undefined
+    return lastIntactPoint(repository, opened.name, options.scratch, error.object)
+  }
+
+  /** Returns the last earlier point that has a keyspace which the open one lacks. */
+  async pointWith(keyspace: string): Promise<PointName | undefined> {
+    const { name, point } = this.opened!
+    const lacking = point.lacking?.find((each) => each.name === keyspace)
+    return lacking && lastPointWith(this.repository, name, lacking.id)
+  }
+
+  /**
+   * It may be called twice, and never rejects.
+   * @param isNeededAgain Whether a later run will continue with the point.
+   */
+  async close(isNeededAgain = false): Promise<void> {
+    if (isNeededAgain) this.mark?.leave()
+    else await this.mark?.remove()
+  }
+
+  /** The mark comes first, so that a point which opens is protected. */
+  private async openMarked(name: PointName): Promise<SavedPoint> {
+    const { repository } = this
+    const { ports, scratch, isReadOnly } = this.options
+    await this.close()
+    if (!isReadOnly)
+      this.mark = await ReaderMark.set(repository.until(undefined), name.chain, ports)
+    const point = await openPoint(repository, name, scratch)
+    this.opened = { name, point }
+    return point
+  }
+
+  private async findLine(target: TargetFacts | undefined): Promise<string> {
+    const { repository } = this
+    const { cluster, skipsOwn, chooseLine } = this.options
+    const isSkipped = (line: string) =>
+      skipsOwn && cluster === undefined && parseLineName(line).clusterId === target?.clusterId
+    const names = (await matchingLines(repository, cluster)).filter((line) => !isSkipped(line))
+    if (names.length === 0) {
+      const message = `${repository.address} has backups only of this cluster itself`
+      const advice = 'Give the address to which the former cluster has written.'
+      throw new CassioError('CASSIO_INVALID', message, { advice })
+    }
+    if (names.length === 1) return names[0]!
+    const lines: LineFacts[] = []
+    for (const line of names) lines.push(await this.describe(line, labelOf(line, names, 8)))
+    lines.sort((a, b) => a.untilMs - b.untilMs)
+    const proposed = proposeLine(lines, target)
+    if (proposed === undefined) return (await chooseLine(lines)).line
+    this.proposals.push({ about: 'line', lines, proposed })
+    return proposed.line
+  }
+
+  private async describe(line: string, label: string): Promise<LineFacts> {
+    const { repository } = this
+    const { atMs, scratch } = this.options
+    const latest = await pointIn(repository, line, undefined)
+    const [oldest = latest] = await repository.chains(line)
+    const noPoint = (error: CassioError) =>
+      error.code === 'CASSIO_INVALID' ? undefined : Promise.reject(error)
+    const name = atMs === undefined ? latest : await pointIn(repository, line, atMs).catch(noPoint)
+    const point = name && (await openPoint(repository, name, scratch).catch(undefinedIfUnreadable))
+    const manifest = await repository.manifest(latest.name).catch(undefinedIfUnreadable)
+    const isEmpty = point && (await isPointEmpty(point, scratch).catch(undefinedIfUnreadable))
+    return {
+      ...{ line, label, clusterId: parseLineName(line).clusterId },
+      ...{ fromMs: oldest.takenAtMs, untilMs: latest.takenAtMs, hasPoint: name !== undefined },
+      ...{ bytes: point?.bytes, isEmpty: isEmpty === true, lineage: manifest?.lineage },
+    }
+  }
+}
+
+/** Even a new cluster has cells, such as those of the backup's own lock. */
+async function isPointEmpty(point: SavedPoint, scratch: Scratch): Promise<boolean> {
+  if (point.bytes > EMPTY_BYTES_MAX || point.lacking !== undefined) return false
+  for await (const part of readContents(point, scratch, { nowMs: point.takenAtMs })) {
+    if (part.type !== 'keys' || part.keys.length > 0) return false
+  }
+  return true
+}

@@ -1,0 +1,51 @@
+import { CassioError } from '@cassiopeia/protocol'
+import type { PointName } from '../repository/names'
+import type { Changes } from './changes'
+import type { Fit } from './fit-replicas'
+import type { LineFacts } from './propose-line'
+
+/**
+ * All that a restore needs to know from its user. Each open question gets a proposal, and the
+ * planning goes on with that, so the user decides once. Pure.
+ */
+
+export type Proposal =
+  /** The address has several lines. */
+  | { readonly about: 'line'; readonly lines: readonly LineFacts[]; readonly proposed: LineFacts }
+  /** The point that was asked for is damaged. */
+  | {
+      readonly about: 'point'
+      readonly damaged: PointName
+      readonly damage: CassioError
+      readonly proposed: PointName
+    }
+  /** The cluster cannot have the saved replicas of these keyspaces. */
+  | { readonly about: 'replicas'; readonly fits: readonly Fit[] }
+
+export interface RestorePlan {
+  readonly proposals: readonly Proposal[]
+  /** Present if the cluster has data or users that would change. */
+  readonly changes?: Changes | undefined
+}
+
+/**
+ * Runs all checks, so that the user need not find their refusals one attempt at a time.
+ * @throws CassioError with the code of the first refusal, and the texts of all.
+ */
+export function checkAll(checks: readonly (() => void)[]): void {
+  const errors = checks.flatMap((check) => {
+    try {
+      check()
+      return []
+    } catch (error) {
+      if (error instanceof CassioError) return [error]
+      throw error
+    }
+  })
+  if (errors.length === 0) return
+  if (errors.length === 1) throw errors[0]
+  const numbered = (texts: string[]) => texts.map((text, i) => `(${i + 1}) ${text}`)
+  const message = numbered(errors.map((error) => error.message)).join('; ')
+  const advice = numbered(errors.map((error) => error.advice)).join(' ')
+  throw new CassioError(errors[0]!.code, message, { advice })
+}

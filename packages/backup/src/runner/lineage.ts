@@ -1,0 +1,112 @@
+import { CassioError } from '@cassiopeia/protocol'
+import { isDamage, isUnreadable } from '../repository/errors'
+import type { Manifest } from '../repository/manifest'
+import { byAge, lineName, type PointName, parseChainName, parseLineName } from '../repository/names'
+import type { Repository } from '../repository/repository'
+import type { LiveCluster } from './live-cluster'
+
+/**
+ * The rule that keeps the backups of twins apart. Twins are clusters with one id: a datacenter that
+ * was given up and runs again, a clone from snapshots, or a cluster before and after all its disks
+ * were put back.
+ *
+ * Before a runner writes a manifest, it notes the point in the cluster's history, which is ordinary
+ * data at QUORUM. Twins share only the data from before they parted. So a cluster has noted exactly
+ * the points in its own past, whenever a runner dies, and also while the voters are away.
+ *
+ * A run uses a line only if its last point is in that past. Otherwise it begins another line. All
+ * that a run continues, waits for or deletes lies in its line, so it never touches a twin's points.
+ *
+ * Two twins may find the same line to be theirs at the same time. So each looks for the other's
+ * points before and after it writes its manifest, and gives way to them. At least one sees the
+ * other, and both stay only if a runner dies just after its manifest.
+ *
+ * Rejected: the cluster map as the witness. It cannot change without the voters, and a report that
+ * was lost would look like a twin.
+ */
+
+export interface Evidence {
+  /** Whether the cluster's history has the point. */
+  readonly isNoted: boolean
+  /** Undefined if it cannot be read. */
+  readonly manifest: Pick<Manifest, 'lineage'> | undefined
+  /** Whether the cluster's last report of this address has the point's time. */
+  readonly isReported: boolean
+}
+
+/**
+ * Pure. A point without a lineage could not be noted: it is from 0.4.0, from below the feature
+ * level, or from a cluster with full disks. Its cluster goes on with it.
+ */
+export function isInOwnPast({ isNoted, manifest, isReported }: Evidence): boolean {
+  return isNoted || (manifest === undefined ? isReported : manifest.lineage === undefined)
+}
+
+export interface OwnLine {
+  readonly name: string
+  /** The points of its last chain. Empty if the line is new. */
+  readonly latest: readonly PointName[]
+  /** If the line is new because the others are not the cluster's own: the last of their points. */
+  readonly twin?: PointName | undefined
+}
+
+/** A twin has written to the line during the run. The next attempt begins another line. */
+export class LineTaken extends CassioError {}
+
+export class LineFinder {
+  /** @param reportedAtMs The time of the last point that the cluster knows at this address. */
+  constructor(
+    private readonly repository: Repository,
+    private readonly cluster: Pick<LiveCluster, 'hasNoted'>,
+    private readonly reportedAtMs: number | undefined,
+  ) {}
+
+  /**
+   * Returns the line in which the cluster's next point belongs.
+   * @throws WrongKey in place of a new line, unless `acceptsOtherKey` is set.
+   */
+  async find(clusterId: string, acceptsOtherKey: boolean): Promise<OwnLine> {
+    const { repository, cluster } = this
+    const used: OwnLine[] = []
+    for (const name of await repository.linesOf(clusterId)) {
+      const latest = await repository.latestPoints(name)
+      if (latest.length > 0) used.unshift({ name, latest })
+    }
+    // Runners of 0.4.0 write to the first line, also after their cluster has left it.
+    for (const line of used) if (await cluster.hasNoted(line.latest.at(-1)!)) return line
+    for (const line of used) {
+      if (await this.isOwn(line.latest.at(-1)!, false, acceptsOtherKey)) return line
+    }
+    // A line without points may have the copies of files that an interrupted run has made.
+    let number = 1
+    while (used.some(({ name }) => parseLineName(name).number === number)) number += 1
+    const ends = used.map(({ latest }) => latest.at(-1)!).sort((a, b) => a.takenAtMs - b.takenAtMs)
+    return { name: lineName(clusterId, number), latest: [], twin: ends.at(-1) }
+  }
+
+  /** @throws LineTaken if a twin has added a point to the line since `find`. */
+  async checkStillOwn({ name: line, latest }: OwnLine, own: PointName): Promise<void> {
+    const { repository, cluster } = this
+    const known = new Set([own, ...latest].map(({ name }) => name))
+    const first = latest[0] && parseChainName(latest[0].chain)
+    for (const chain of await repository.chains(line)) {
+      if (first !== undefined && byAge(chain, first) < 0) continue
+      for (const point of (await repository.listChain(chain.name)).points) {
+        if (known.has(point.name)) continue
+        if (await this.isOwn(point, await cluster.hasNoted(point), true)) continue
+        const message = `another cluster with the same id has just written to ${repository.address}`
+        throw new LineTaken('CASSIO_REFUSED', message, { advice: 'Try again.' })
+      }
+    }
+  }
+
+  private async isOwn(point: PointName, isNoted: boolean, acceptsOtherKey: boolean) {
+    const read = () =>
+      this.repository.manifest(point.name).catch((error) => {
+        if (acceptsOtherKey ? isUnreadable(error) : isDamage(error)) return undefined
+        throw error
+      })
+    const isReported = point.takenAtMs === this.reportedAtMs
+    return isInOwnPast({ isNoted, isReported, manifest: isNoted ? undefined : await read() })
+  }
+}

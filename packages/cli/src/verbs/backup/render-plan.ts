@@ -1,0 +1,152 @@
+import {
+  type Fit,
+  isGivenUp,
+  type LineFacts,
+  type PointName,
+  type Proposal,
+  type Replicas,
+} from '@cassiopeia/backup'
+import { formatTime } from '@cassiopeia/env'
+import { CassioError, describeScheme, type ErrorCode } from '@cassiopeia/protocol'
+import { formatBytes } from '../../output/units'
+import { counted } from './render-backup'
+
+/** Texts and JSON about the open questions of a restore. Pure. */
+
+/** Each question has the code with which a restore has always refused to answer it itself. */
+const CODES: Readonly<Record<Proposal['about'], ErrorCode>> = Object.freeze({
+  line: 'CASSIO_INVALID',
+  point: 'CASSIO_CORRUPT',
+  replicas: 'CASSIO_REFUSED',
+})
+
+/** The option that chooses exactly this point of its line. */
+export function atOption({ takenAtMs }: Pick<PointName, 'takenAtMs'>): string {
+  return `--at ${new Date(takenAtMs).toISOString()}`
+}
+
+/** One row for each line. @param ownId The id of the cluster that is restored into. */
+export function renderLines(lines: readonly LineFacts[], ownId: string | undefined): string[] {
+  const width = Math.max(...lines.map(({ label }) => label.length))
+  return lines.map((line) => {
+    const { label, fromMs, untilMs, bytes, hasPoint, isEmpty, lineage, clusterId } = line
+    const size = bytes === undefined ? 'damaged, or with another key' : formatBytes(bytes)
+    const [first, ...others] = lineage?.nodes.map(([, address]) => address) ?? []
+    const hasTwin = lines.some((each) => each !== line && each.clusterId === clusterId)
+    const facts = [
+      !hasPoint ? 'no point that early' : isEmpty ? 'empty' : size,
+      ...(first ? [`on ${first}${others.length > 0 ? ` and ${others.length} more` : ''}`] : []),
+      ...(clusterId === ownId ? [hasTwin ? 'this cluster or a twin' : 'this cluster'] : []),
+      ...(isGivenUp(line, lines) ? ['its nodes were given up'] : []),
+    ]
+    const span = `${formatTime(fromMs)} to ${formatTime(untilMs)}`
+    return `${label.padEnd(width)}  ${span}  ${facts.join(', ')}`
+  })
+}
+
+export function lineToJson(line: LineFacts, lines: readonly LineFacts[], ownId?: string): object {
+  const { label, clusterId, fromMs, untilMs, bytes = null, isEmpty, lineage } = line
+  return {
+    ...{ line: line.line, label, cluster: clusterId, fromMs, untilMs, bytes, isEmpty },
+    nodes: lineage?.nodes.map(([, address]) => address) ?? [],
+    isThisCluster: clusterId === ownId,
+    isGivenUp: isGivenUp(line, lines),
+  }
+}
+
+export function renderProposals(proposals: readonly Proposal[], ownId: string | undefined): string {
+  const parts = proposals.map((proposal, i) => {
+    const details = detailsOf(proposal, ownId).map((row) => `     ${row}`)
+    return [`  ${i + 1}. ${questionOf(proposal)}`, ...details].join('\n')
+  })
+  return ['to be decided:', ...parts].join('\n')
+}
+
+export function proposalToJson(proposal: Proposal, ownId: string | undefined): object {
+  const { about } = proposal
+  if (proposal.about === 'replicas') {
+    return {
+      about,
+      keyspaces: proposal.fits.map(({ saved, replicas }) => ({ name: saved.name, ...replicas })),
+    }
+  }
+  if (proposal.about === 'point') {
+    const { damaged, damage, proposed } = proposal
+    return { about, damaged: damaged.name, problem: damage.message, proposed: proposed.name }
+  }
+  const { lines, proposed } = proposal
+  return {
+    about,
+    lines: lines.map((line) => lineToJson(line, lines, ownId)),
+    proposed: proposed.label,
+  }
+}
+
+/**
+ * The error for questions that nobody is there to answer.
+ * @param changes The changes of present data, if those need a confirmation, too.
+ */
+export function undecided(
+  proposals: readonly Proposal[],
+  changes: string | undefined,
+): CassioError {
+  const confirmation = 'the cluster has data, and there is no terminal to confirm this'
+  const message = [
+    ...proposals.map(questionOf),
+    ...(changes ? [`${confirmation}: ${changes}`] : []),
+  ]
+  const advice =
+    proposals.length === 0
+      ? 'To skip the question, add --yes.'
+      : `To take the proposals, add --accept${changes ? ' --yes' : ''}. ` +
+        `Or choose with ${proposals.map(optionOf).join(', and ')}.`
+  const code = proposals[0] ? CODES[proposals[0].about] : 'CASSIO_INVALID'
+  return new CassioError(code, message.join('; '), { advice })
+}
+
+function questionOf(proposal: Proposal): string {
+  if (proposal.about === 'line') {
+    const clusters = new Set(proposal.lines.map(({ clusterId }) => clusterId)).size
+    return clusters === proposal.lines.length
+      ? `the address has backups of ${clusters} clusters`
+      : `the address has ${proposal.lines.length} lines of backups, since a cluster had a twin`
+  }
+  if (proposal.about === 'point') {
+    const time = formatTime(proposal.damaged.takenAtMs)
+    return `the point of ${time} cannot be restored: ${proposal.damage.message}`
+  }
+  const names = proposal.fits.map(({ saved }) => saved.name).join(', ')
+  return `this cluster cannot have the saved replicas of ${names}`
+}
+
+function detailsOf(proposal: Proposal, ownId: string | undefined): string[] {
+  if (proposal.about === 'line') {
+    return [...renderLines(proposal.lines, ownId), `proposed: --cluster ${proposal.proposed.label}`]
+  }
+  if (proposal.about === 'point') {
+    return [`proposed: the last point that has all its objects, ${atOption(proposal.proposed)}`]
+  }
+  return proposal.fits.map(renderFit)
+}
+
+function optionOf(proposal: Proposal): string {
+  if (proposal.about === 'line') return '--cluster ID'
+  return proposal.about === 'point' ? atOption(proposal.proposed) : '--rf or --rename-datacenters'
+}
+
+function renderFit({ saved: { name, scheme, replicationFactor }, replicas }: Fit): string {
+  const had = scheme ? describeScheme(scheme) : counted(replicationFactor, 'replica')
+  return `${name} had ${had}; proposed: ${renderReplicas(replicas)}`
+}
+
+function renderReplicas({ replicationFactor = 0, factors, home = [] }: Replicas): string {
+  if (factors === undefined) return counted(replicationFactor, 'replica')
+  const parts = Object.entries(factors)
+  return describeScheme(
+    parts.map(([datacenter, factor]) => ({
+      datacenter,
+      factor,
+      isHome: home.includes(datacenter),
+    })),
+  )
+}
