@@ -11,7 +11,7 @@ type Module = Pick<typeof import('node:http'), 'Agent' | 'request'>
 interface TunnelOptions extends RequestOptions {
   readonly ca?: string
   readonly cert?: string
-  readonly key?: string
+  readonly key?: string | undefined
   readonly servername?: string
   readonly abandoned: AbortSignal
 }
