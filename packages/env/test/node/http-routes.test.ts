@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, connect, type Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
 import { nodeHttpClient } from '../../src'
 import { CA, describeWithOpenssl, NODE, Openssl } from './openssl'
 
@@ -15,6 +16,7 @@ describeWithOpenssl('http routes', () => {
   const servers: Server[] = []
   let ca: string
   let keys: { cert: string; key: string }
+  let target: Server
   let url: string
 
   async function listen(server: Server): Promise<string> {
@@ -49,7 +51,8 @@ describeWithOpenssl('http routes', () => {
     openssl.close()
     ca = authority.cert
     keys = { cert, key }
-    url = `https://${await listen(createTlsServer(keys, echo))}/a?b`
+    target = createTlsServer({ ...keys, requestCert: true, rejectUnauthorized: false }, echo)
+    url = `https://${await listen(target)}/a?b`
   })
 
   afterAll(() => {
@@ -88,6 +91,19 @@ describeWithOpenssl('http routes', () => {
       const code = 'ERR_TLS_CERT_ALTNAME_INVALID'
       await expect(send({ ca, url: other })).rejects.toMatchObject({ code })
     }
+  })
+
+  test("http routes: a tunnel: the server gets the client's certificate, if any", async () => {
+    const { proxy } = await startProxy()
+    const client = nodeHttpClient()
+    const shown: boolean[] = []
+    for (const own of [keys, {}]) {
+      const arrival = once(target, 'request')
+      await client.request({ ...request, url, ca, proxy, ...own })
+      const [{ socket }] = await arrival
+      shown.push((socket as TLSSocket).getPeerX509Certificate() !== undefined)
+    }
+    expect(shown).toEqual([true, false])
   })
 
   test.each([
