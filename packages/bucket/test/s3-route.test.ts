@@ -112,9 +112,24 @@ test.each([
   [`${SERVER}/b/`, 'd/k', '/k', undefined],
   [`${SERVER}/b/`, 'k', 'https://', undefined],
   ['http://acme.test/b/', 'k', 'http://other.test/b/k', undefined],
+  ['https://acme.co.uk/b/', 'k', 'https://other.co.uk/b/k', undefined],
+  ['https://acme.co.uk/b/', 'k', 'https://s3.acme.co.uk/b/k', 'https://s3.acme.co.uk/b/'],
+  ['https://acme.test./b/', 'k', 'https://other.test./b/k', undefined],
+  ['https://b.s3.amazonaws.com/', 'k', 'https://ec2-1.compute-1.amazonaws.com/k', undefined],
+  ['https://b.s3.amazonaws.com/', 'k', 'https://s3-1.eu-west-1.elb.amazonaws.com/k', undefined],
   ['http://10.0.0.1/b/', 'k', 'http://11.0.0.1/b/k', undefined],
 ])('s3: a redirect from %s%s to %s: leads to %s', (bucket, key, location, url) => {
   expect(redirectedUrl(new URL(bucket), key, location)?.href).toBe(url)
+})
+
+test("s3: a second 307 leaves the first server's domain: is refused", async () => {
+  const hosts = ['s3.acme.shared.test', 'acme.shared.test', 'other.shared.test']
+  const { put, urls } = world({ AWS_ENDPOINT_URL: `https://${hosts[0]}` }, ({ url }) => {
+    const next = hosts[hosts.indexOf(new URL(url).host) + 1]
+    return next === undefined ? OK : redirect(`https://${next}/acme/db/a%20b`)
+  })
+  await expect(put()).rejects.toMatchObject({ code: 'CASSIO_BUCKET_REFUSED' })
+  expect(urls()).toHaveLength(2)
 })
 
 test('s3: a storage class and encryption: only writes have the headers, signed', async () => {

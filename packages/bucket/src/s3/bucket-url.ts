@@ -3,6 +3,12 @@ import type { ServerSettings } from './settings'
 
 export const DEFAULT_REGION = 'us-east-1'
 
+/** Amazon's customers have host names in its domain too, such as those of machines. */
+const AMAZON = /\.amazonaws\.com(\.cn)?$/
+const AMAZON_S3 = /(^|\.)s3[.-]([\w-]+\.){0,2}amazonaws\.com(\.cn)?$/
+/** The usual domains in which anyone may register a name, such as `com` and `co.uk`. */
+const PUBLIC_DOMAIN = /^([^.]*|(ac|com?|edu|gov?|net?|org?)\.[a-z]{2})$/
+
 /**
  * Amazon wants the bucket in the host name, unless its certificates cannot cover that name. Most
  * other servers have it in the path, and an IP address always does.
@@ -25,23 +31,33 @@ export function bucketUrl(bucket: string, settings: ServerSettings): URL {
  * only within the server's own domain, never from TLS to plain HTTP, and only to the same object.
  *
  * @param key The request's key, as it is written in the path.
+ * @param server The address before the first redirect. Later ones must not widen its domain.
  * @returns undefined if the redirect must not be followed.
  */
-export function redirectedUrl(bucket: URL, key: string, location: string): URL | undefined {
+export function redirectedUrl(
+  bucket: URL,
+  key: string,
+  location: string,
+  server: URL = bucket,
+): URL | undefined {
   if (!URL.canParse(location, bucket.href + key)) return undefined
   const to = new URL(location, bucket.href + key)
   const isSafe = to.protocol === 'https:' || to.protocol === bucket.protocol
-  if (!isSafe || !`.${to.hostname}`.endsWith(`.${domainOf(bucket)}`)) return undefined
+  if (!isSafe || !isSibling(server, to)) return undefined
   const parts = (key === '' ? to.pathname.replace(/\/*$/, '/') : to.pathname).split('/')
   const found = parts.splice(-key.split('/').length).join('/')
   return decoded(found) === decoded(key) ? new URL(`${to.origin}${parts.join('/')}/`) : undefined
 }
 
-/** The name that a server shares with its siblings. */
-function domainOf(url: URL): string {
-  const labels = url.hostname.split('.')
-  if (isIp(url) || labels.length <= 2) return url.hostname
-  return /\.(amazonaws\.com(\.cn)?)$/.exec(url.hostname)?.[1] ?? labels.slice(1).join('.')
+/** Whether the other host's name shows that it has the same owner as the server. */
+function isSibling(server: URL, { hostname: other }: URL): boolean {
+  const { hostname } = server
+  if (other === hostname) return true
+  if (isIp(server)) return false
+  if (AMAZON.test(hostname)) return AMAZON_S3.test(other)
+  const parent = hostname.replace(/^[^.]*\.?|\.$/g, '')
+  const domain = PUBLIC_DOMAIN.test(parent) ? hostname : parent
+  return `.${other.replace(/\.$/, '')}`.endsWith(`.${domain}`)
 }
 
 function isIp({ hostname }: URL): boolean {

@@ -189,11 +189,12 @@ export class S3Requests {
   private async attempt<Result>(call: Call<Result>): Promise<Outcome<Result>> {
     const credentials = await this.credentials(call)
     if ('next' in credentials) return credentials
-    let { url } = call.route
+    const server = call.route.url
+    let url = server
     for (let redirects = 0; ; redirects += 1) {
       const outcome = await this.exchange(call, url, credentials)
       if ('result' in outcome || outcome.next !== 'follow') return outcome
-      const next = redirectedUrl(url, encodeKey(call.request.key), outcome.location)
+      const next = redirectedUrl(url, encodeKey(call.request.key), outcome.location, server)
       if (next === undefined || redirects === REDIRECTS_MAX) return outcome
       url = next
     }
