@@ -111,7 +111,7 @@ function create(map: ClusterMap, edit: KeyspaceEdit & { action: 'create' }): Edi
 
 function change(map: ClusterMap, known: Keyspace, settings: KeyspaceSettings): EditedKeyspaces {
   const replicas = changedReplicas(map, known, settings)
-  const kept = withoutRecordsOf(known, settings.factors)
+  const kept = withoutRecordsOf(known, settings)
   const keyspace = withDefaults({ ...kept, ...replicas }, settings)
   if (isSame(keyspace, known)) return { change: undefined, id: known.id }
   if (isSameBlockGoal(keyspace, known)) return replace(map, keyspace)

@@ -1,10 +1,10 @@
 import {
   type ClusterMap,
-  type DatacenterFactors,
   FeatureLevel,
   featureLevelOf,
   homeOf,
   type Keyspace,
+  type KeyspaceSettings,
   schemeOf,
 } from '@cassiopeia/protocol'
 import { factorIn, replicasOf, type Sharing, sharingIn } from './replications'
@@ -15,7 +15,8 @@ import { factorIn, replicasOf, type Sharing, sharingIn } from './replications'
  * 1. `--lost` records the keyspace's factor in each datacenter that it gives up.
  * 2. A change that adds nodes to such a datacenter restores the factor, as far as there are nodes.
  *    The home stays where it is, and the record ends once the factor is whole.
- * 3. The keyspace's own `--rf` ends the record of each datacenter that it names.
+ * 3. The keyspace's own `--rf` ends the record of each datacenter that it names. A single number
+ *    names those in which the keyspace has replicas.
  *
  * Rejected: giving a returning datacenter to all keyspaces, as the first scheme does. That would
  * copy data to a site from which an operator has kept it.
@@ -60,9 +61,16 @@ export function withReplicasBack<Goal extends Sharing>(map: ClusterMap, goal: Go
 }
 
 /** Step 3. */
-export function withoutRecordsOf(keyspace: Keyspace, named: DatacenterFactors = {}): Keyspace {
+export function withoutRecordsOf(
+  keyspace: Keyspace,
+  { factors, replicationFactor }: KeyspaceSettings,
+): Keyspace {
   const { lostReplicas = [] } = keyspace
-  const left = lostReplicas.filter(({ datacenter }) => !Object.hasOwn(named, datacenter))
+  const isNamed = (name: string) =>
+    factors === undefined
+      ? replicationFactor !== undefined && factorIn(keyspace, name) > 0
+      : Object.hasOwn(factors, name)
+  const left = lostReplicas.filter(({ datacenter }) => !isNamed(datacenter))
   return withRecords(keyspace, left)
 }
 

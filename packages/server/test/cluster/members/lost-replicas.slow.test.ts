@@ -76,6 +76,18 @@ describe('lost replicas', () => {
     expect(lostFactorsOf(begin(half, LOST, ['c:1']))).toEqual({ east: 2 })
   })
 
+  test('a single number for --rf: ends the wait only where the keyspace has replicas', () => {
+    const edit = { action: 'change', name: 'shop', replicationFactor: 1 } as const
+    expect(editKeyspaces(lost, edit).change).toBeUndefined()
+    const half = settle(add(lost, 'c'))
+    const { change } = editKeyspaces(half, edit)
+    const chosen = change ? applyChange(half, change) : half
+    expect([problemsOf(chosen), schemes(add(chosen, 'd'))[1]]).toEqual([
+      [],
+      'east=1, west=1 (home)',
+    ])
+  })
+
   test('a datacenter of another name takes its place: a problem, which both commands end', () => {
     const north = settle(add(lost, 'mn', 'north'))
     expect(problemsOf(north)).toEqual([
