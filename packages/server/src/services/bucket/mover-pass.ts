@@ -63,8 +63,8 @@ export class MoverPass {
         if (!isDue) return
         await this.unlessBroken(copy.address, async () => {
           // On another server the deletes would succeed, and the objects would be forgotten.
-          const { address } = this.parts.setting()
-          if (copy.address === address) await this.parts.requireShared(address)
+          // A former bucket is on the same server as the present one, and may refuse a probe.
+          await this.parts.requireShared(this.parts.setting().address)
           await this.mover.dispose(copy)
         })
       },

@@ -46,6 +46,17 @@ describe('file mover', () => {
     expect(world.failures).toEqual([])
   })
 
+  test('file mover: members have two servers: objects in a former bucket stay too', async () => {
+    const { world } = await worldWithFile(A, B)
+    await world.pass()
+    world.isShared = false
+    await world.moveTo(B)
+    expect(world.inventory).toEqual({ chunks: 0, a: 1, b: 1, copies: 2 })
+    world.isShared = true
+    await world.pass()
+    expect(world.inventory).toEqual({ chunks: 0, a: 0, b: 1, copies: 1 })
+  })
+
   test.each(WAYS)('file mover: from %s to %s, killed at each call', async (from, to, end) => {
     const runs = await beforeEachCall(async (interrupt) => {
       const { world, bytes } = await worldWithFile(from, to)

@@ -10,7 +10,7 @@ import {
   type FoundFile,
   readChunkKey,
 } from '@cassiopeia/files'
-import type { FilesSetting } from '@cassiopeia/protocol'
+import { CassioError, type FilesSetting } from '@cassiopeia/protocol'
 import { MemoryStore } from '../../../../files/test/memory-store'
 import { BucketReader } from '../../../src/services/bucket/bucket-reader'
 import { MoverPass } from '../../../src/services/bucket/mover-pass'
@@ -28,6 +28,8 @@ export class MoverWorld {
   readonly store = new MemoryStore(CHUNK_BYTES)
   readonly failures: string[] = []
   setting: FilesSetting = { address: A, keepMs: KEEP_MS }
+  /** Whether all members have the same S3 server. */
+  isShared = true
 
   constructor(
     readonly clusterId = 'own',
@@ -68,7 +70,9 @@ export class MoverWorld {
       signal: new AbortController().signal,
       setting: () => this.setting,
       bucketAt: (address) => this.bucketAt(address, gate),
-      requireShared: async () => {},
+      requireShared: async () => {
+        if (!this.isShared) throw new CassioError('CASSIO_CONFIG', 'two servers')
+      },
       paced: (_kind, _bytes, run) => run(),
       onFailed: ({ message }) => this.failures.push(message),
     })
