@@ -30,7 +30,7 @@ export function unreadiness(
  */
 export function replacementReason(view: ClusterView): string | undefined {
   const { members, removed, seats, rows, before } = view.map
-  const { address } = view.memberAt(view.ownIndex)!
+  const { address, phase } = view.memberAt(view.ownIndex)!
   // A later member at this address was a stand-in, and this node is back with its own data.
   const isFormer = (each: { readonly id: string; readonly address: string }) =>
     each.address === address && seats.indexOf(each.id) < view.ownIndex
@@ -39,8 +39,16 @@ export function replacementReason(view: ClusterView): string | undefined {
     (target.tables ?? [target]).some(({ placement }) =>
       former.some((id) => placementTableOf(placement).memberIds.includes(id)),
     )
+  const holder = members.find((each) => isFormer(each) && each.phase !== 'joined')
+  // The map does not say whether this node got its share here, or has brought it along.
+  if (holder !== undefined && phase !== 'joined') {
+    return (
+      'the former member at this address is still a member, and this node lacks its data: ' +
+      `start it at another address, or type: cassio members --remove ${holder.id.slice(0, 8)}`
+    )
+  }
   // `--recover` removes members, but leaves them in the placement.
-  if (members.some((each) => isFormer(each) && each.phase !== 'joined') || namesFormer(view.map)) {
+  if (holder !== undefined || namesFormer(view.map)) {
     return (
       'this node has lost its data, and has to replace the former member at its address: ' +
       'cassio members shows the command'

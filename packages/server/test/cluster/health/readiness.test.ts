@@ -31,6 +31,19 @@ describe('readiness: a node at the address of a former member', () => {
     ])
   })
 
+  test('it has brought its own data along: the reason names the ways out, which work', () => {
+    const own = two.members.find(({ id }) => id === makeMember('y').id)!
+    const moved = (map: ClusterMap, id: string, address: string) => {
+      const members = map.members.map((each) => (each.id === id ? { ...each, address } : each))
+      return applyChange(map, { epoch: map.epoch, members })
+    }
+    const shared = moved(two, own.id, old.address)
+    expect(reasonOf(shared, own)).toMatch(`another address, or type: cassio members --remove `)
+    expect(reasonOf(moved(shared, old.id, 'z:1'), own)).toBeUndefined()
+    const remove = [reasonOf(shared, own)!.split(' ').at(-1)!]
+    expect(reasonOf(settle(begin(shared, { remove, factors: { west: 1 } })), own)).toBeUndefined()
+  })
+
   test('the member is back with its disk, after its stand-in got a share: it is ready', () => {
     expect(reasonOf(begin(returned, { add: [empty.id] }), old)).toBeUndefined()
   })
