@@ -22,9 +22,9 @@ export async function nodeInFile(path: string, environment: Texts): Promise<Near
     tlsCert,
     tlsCa,
   } = texts
-  const own = listen === undefined ? advertise : fromHere(listen)
+  const own = listen === undefined ? [advertise ?? []].flat() : fromHere(listen)
   const others = [...splitList(members), ...splitList(join)]
-  const addresses = [...(own === undefined ? [] : [own]), ...others]
+  const addresses = [...own, ...others]
   // Without a certificate of its own, the node's CAs are only those of its clients.
   const files = tlsCert === undefined ? {} : { certificateFile: tlsCert, caFile: tlsCa }
   if (addresses.length > 0)
@@ -32,9 +32,9 @@ export async function nodeInFile(path: string, environment: Texts): Promise<Near
   throw configError(`${path} names no node: listen, members and join are all missing`)
 }
 
-/** The loopback address reaches a node that listens on all addresses. */
-function fromHere(listen: string): string {
+/** Loopback reaches a node that listens on all addresses. A container may have no `::1`. */
+function fromHere(listen: string): string[] {
   const { host, port } = parseAddress(listen)
-  if (host === '0.0.0.0') return formatAddress({ host: '127.0.0.1', port })
-  return formatAddress({ host: host === '::' ? '::1' : host, port })
+  const hosts = host === '::' ? ['::1', '127.0.0.1'] : [host === '0.0.0.0' ? '127.0.0.1' : host]
+  return hosts.map((each) => formatAddress({ host: each, port }))
 }

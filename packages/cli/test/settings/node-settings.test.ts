@@ -42,7 +42,7 @@ describe('settings in layers', () => {
     const others = ['10.0.0.1:9000', '10.0.0.2:9000']
     expect((await ask()).addresses).toEqual(['127.0.0.1:9000', ...others])
     writeFileSync(config, `listen: '[::]:9000'\n`)
-    expect((await ask()).addresses).toEqual(['[::1]:9000'])
+    expect((await ask()).addresses).toEqual(['[::1]:9000', '127.0.0.1:9000'])
     writeFileSync(config, 'join: 10.0.0.1:9000')
     expect((await ask()).addresses).toEqual(['10.0.0.1:9000'])
     writeFileSync(config, 'rf: 1')
