@@ -96,6 +96,11 @@ restore:
   cluster: ""
   # The replicas of the keyspaces, such as 3 or east=3,west=3. Default: as they were saved.
   rf: ""
+  # Instead of `rf`: this cluster's names for the saved datacenters, such as east=north,west=south.
+  renameDatacenters: ""
+  # Takes the plan's proposals for the cluster, the point and the replicas. Otherwise an open
+  # question makes the Job fail without a write, and its log has the plan.
+  accept: false
   # Further arguments of `cassio restore`, such as [--skip-users].
   args: []
 

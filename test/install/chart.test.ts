@@ -186,6 +186,17 @@ testWithHelm('chart: backup and restore: all values reach the commands; one clai
   }
 })
 
+testWithHelm('chart: restore: values answer the plan; an incomplete one is not repeated', () => {
+  const restore = { from: 's3://acme/db', renameDatacenters: 'east=north,west=south', accept: true }
+  const job = jobOf(render({ restore }))
+  expect(containerOf(job).args.join(' ')).toBe(
+    'restore s3://acme/db --once --rename-datacenters east=north,west=south --accept',
+  )
+  expect(job.spec.podFailurePolicy.rules).toEqual([
+    { action: 'FailJob', onExitCodes: { operator: 'In', values: [1] } },
+  ])
+})
+
 const WEST = { datacenter: 'west', join: ['db-nodes.east.svc:9000'], existingSecret: 'shared' }
 
 testWithHelm('chart: a second datacenter: its pods only join, and its scaler adds them', () => {
@@ -235,6 +246,7 @@ testWithHelm.each([
   [{ settings: { listen: '127.0.0.1:9000' } }, 'set listen to [::]:9000'],
   [{ backup: { to: 's3://acme/db' } }, 'backup.keySecret'],
   [{ backup: { to: '/backup/db', keySecret: 'key' } }, 'needs backup.claim'],
+  [{ restore: { rf: 3, renameDatacenters: 'a=b' } }, 'exclude each other'],
   [{ ...WEST, datacenter: '' }, 'join needs datacenter'],
   [{ ...WEST, existingSecret: '' }, 'join needs the secret'],
   [{ leave: true }, 'leave needs join'],

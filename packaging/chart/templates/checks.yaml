@@ -53,6 +53,10 @@
 {{- fail "a directory for backups needs backup.claim, the PersistentVolumeClaim to mount at /backup" }}
 {{- end }}
 
+{{- if and .Values.restore.rf .Values.restore.renameDatacenters }}
+{{- fail "restore.rf and restore.renameDatacenters exclude each other: remove one" }}
+{{- end }}
+
 {{- if and .Values.serviceMonitor.enabled (not .Values.serviceMonitor.secret) }}
 {{- fail "serviceMonitor.enabled needs serviceMonitor.secret, a Secret with the keys `token` and `ca.crt`" }}
 {{- end }}
