@@ -47,24 +47,23 @@ export interface RetentionPlan {
  */
 export function planRetention(
   chains: readonly ChainListing[],
-  { newest, keepMs, cutAtMs, failed }: RetentionOptions,
+  { newest, keepMs, cutAtMs, nowMs, failed }: RetentionOptions,
   spared: readonly ChainListing[] = [],
 ): RetentionPlan {
   const points = chains.flatMap((chain) => chain.points)
   const isBefore = (a: PointName, b: PointName) => a.takenAtMs < b.takenAtMs && !isLater(a, b)
-  const nowMs = Math.min(newest.takenAtMs, cutAtMs)
-  const horizonMs = nowMs - keepMs
+  const newestMs = Math.min(newest.takenAtMs, cutAtMs)
+  const horizonMs = newestMs - keepMs
   const isOld = (point: PointName, limitMs: number) =>
     point.takenAtMs <= limitMs && !isLater(point, newest)
   const complete = chains.filter((chain) => chain.points.length > 0)
   const expired = complete.filter((chain, i) => {
-    if (spared.includes(chain) || chain.marks.some((mark) => isMarkValid(mark, cutAtMs)))
-      return false
+    if (spared.includes(chain) || chain.marks.some((mark) => isMarkValid(mark, nowMs))) return false
     const next = complete[i + 1]?.points[0]
     return next?.number === 0 && [...chain.points, next].every((point) => isOld(point, horizonMs))
   })
   // The runner of an earlier point had lost the lock when this one was taken.
-  const settled = points.filter((point) => isOld(point, nowMs - LEFTOVER_MS)).at(-1)
+  const settled = points.filter((point) => isOld(point, newestMs - LEFTOVER_MS)).at(-1)
   // A full repository gets no later point, so there the failed run's own cut has to do.
   const isGivenUp = ({ name, takenAtMs }: PointName) =>
     failed !== undefined &&
@@ -76,7 +75,7 @@ export function planRetention(
     const folders = new Set(unfinished.filter(isAbandoned).map(({ name }) => name))
     return [...sizes.keys()].filter((name) => folders.has(name.slice(0, name.lastIndexOf('/'))))
   })
-  const lapsed = chains.flatMap(({ marks }) => marks.filter((mark) => !isMarkValid(mark, cutAtMs)))
+  const lapsed = chains.flatMap(({ marks }) => marks.filter((mark) => !isMarkValid(mark, nowMs)))
   return {
     expired,
     kept: others.filter((chain) => chain.points.length > 0),
@@ -104,6 +103,8 @@ export interface RetentionOptions {
   readonly keepMs: number
   /** The runner's own clock at its cut. */
   readonly cutAtMs: number
+  /** The same clock now. A restore renews its mark during a backup, which may take days. */
+  readonly nowMs: number
   /** The segments that the line had before the cut of `newest`, if this run has saved that. */
   readonly segmentsBefore?: Sizes | undefined
   /** The point that this run could not write, and for which it will write no manifest. */

@@ -13,7 +13,7 @@ import {
   parseSegmentName,
 } from '../repository/names'
 import { REQUESTS_MAX, type Repository, type Sizes } from '../repository/repository'
-import { applyRetention, type Deleted, LEFTOVER_MS } from '../repository/retention'
+import { applyRetention, type Deleted, LEFTOVER_MS, type RetentionOptions } from '../repository/retention'
 import { type Base, LatestChain } from './latest-chain'
 import { LineFinder, LineTaken, type OwnLine } from './lineage'
 import type { LiveCluster, RunLock } from './live-cluster'
@@ -245,11 +245,9 @@ export class Runner {
     this.ownAtMs = point.takenAtMs
     const reportProblem = await this.report(point.takenAtMs, gapsOf(manifest))
     if (!cut.isIncrement && line.latest[0]) await this.cluster.letExpire(line.latest[0].chain)
-    const { keepMs } = this.options
-    const deleted =
-      cut.isIncrement || keepMs === undefined
-        ? undefined
-        : await applyRetention(repository, { newest: point, keepMs, cutAtMs, segmentsBefore })
+    const deleted = cut.isIncrement
+      ? undefined
+      : await this.deleteExpired(repository, { newest: point, cutAtMs, segmentsBefore })
     return {
       ...{ ...written, deleted, reportProblem },
       fullBecause: cut.isIncrement
@@ -324,16 +322,25 @@ export class Runner {
    * @returns the error with which the attempt ends.
    */
   private async afterFailedWrite(run: Run, failed: PointName, cutAtMs: number, error: unknown) {
-    const { keepMs } = this.options
     const { intactFull: newest } = run.base
     if (!(error instanceof CassioError) || !error.code.startsWith('CASSIO_BUCKET_')) return error
-    if (keepMs !== undefined && newest !== undefined && (await run.lock.isHeld())) {
-      const deleted = await applyRetention(run.repository, { newest, keepMs, cutAtMs, failed })
-      if (deleted.objects > 0) return new SpaceFreed(error, deleted)
+    if (newest !== undefined && (await run.lock.isHeld().catch(() => false))) {
+      const deleted = await this.deleteExpired(run.repository, { newest, cutAtMs, failed })
+      if (deleted !== undefined && deleted.objects > 0) return new SpaceFreed(error, deleted)
     }
     if (!isDiskFull(error.cause)) return error
     const advice = 'Free some space there, or give a shorter --keep. The last two chains stay.'
     return new CassioError(error.code, error.message, { advice })
+  }
+
+  /** @returns undefined if points are kept for ever. */
+  private async deleteExpired(
+    repository: Repository,
+    options: Omit<RetentionOptions, 'keepMs' | 'nowMs'>,
+  ): Promise<Deleted | undefined> {
+    const { keepMs } = this.options
+    if (keepMs === undefined) return undefined
+    return applyRetention(repository, { ...options, keepMs, nowMs: this.ports.clock.wallMs() })
   }
 
   /** A half-restored cluster must not become the latest point. */

@@ -201,6 +201,25 @@ test('retention: a point that is being restored: stays for days, and a day after
   expect([(await daysKept(world))[0], world.names(/reading/)]).toEqual([4, []])
 })
 
+test('retention: a restore begins during a backup that takes two days: its point stays', async () => {
+  const world = new World()
+  await days(world, 2)
+  const { ports } = world.simulation.process('restore')
+  const source = new RepositorySource(world.repository, {
+    ...{ ports, scratch: world.scratch, choice: '', atMs: EPOCH_MS + HOUR_MS },
+    chooseLine: () => Promise.reject(new Error('there is only one')),
+  })
+  const note = world.cluster.note.bind(world.cluster)
+  world.cluster.note = async (point) => {
+    await world.simulation.sleep(2 * DAY_MS)
+    await source.open(undefined)
+    return note(point)
+  }
+  await world.backUp({ keepMs: HOUR_MS })
+  expect([(await daysKept(world))[0], world.names(/reading/).length]).toEqual([0, 1])
+  await source.close()
+})
+
 test('retention: later points lack a keyspace: its last chain stays until it is saved again', async () => {
   const world = new World()
   const { cluster } = world
