@@ -26,6 +26,8 @@ export interface Manifest extends Moment {
   readonly damagedFileCount?: number | undefined
   /** Present if the cluster has noted the point in its history: see `runner/lineage.ts`. */
   readonly lineage?: Lineage | undefined
+  /** Without a `lineage`: the whole name of the last earlier point that was noted, if any. */
+  readonly lastNoted?: string | undefined
   /** How far the cluster's clock was ahead of the runner's. Absent if the two agreed. */
   readonly clockAheadMs?: number | undefined
   readonly packs: Readonly<Record<Stream, readonly PackEntry[]>>
@@ -64,6 +66,7 @@ const FIELDS: Readonly<Record<Exclude<keyof Manifest, 'packs'>, Check>> = Object
   damagedFileCount: (value) => value === undefined || isCount(value),
   lacking: (value) => value === undefined || isKeyspaceList(value),
   lineage: (value) => value === undefined || isLineage(value),
+  lastNoted: (value) => value === undefined || isText(value),
   clockAheadMs: (value) => value === undefined || Number.isSafeInteger(value),
 })
 const PACK_FIELDS = Object.freeze([isBytes, isCount, isCount, isCount])

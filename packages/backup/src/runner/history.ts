@@ -16,7 +16,7 @@ const ID_DIGITS = 8
  * note, and for a repository that was put back from a copy.
  */
 const POINTS_MAX = 64
-/** The key of a chain stays for this long after the next chain has begun. */
+/** The key of a chain stays for this long after a point of a later chain was noted. */
 const KEPT_MS = 7 * 86_400_000
 /** A client's own level could be a lower one. */
 const QUORUM = Object.freeze({ consistency: 'QUORUM' } as const)

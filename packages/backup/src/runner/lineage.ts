@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { isDamage, isUnreadable } from '../repository/errors'
 import type { Manifest } from '../repository/manifest'
-import { byAge, lineName, type PointName, parseChainName, parseLineName } from '../repository/names'
+import { byAge, lineName, type PointName, parseChainName, parseLineName, parsePointName } from '../repository/names'
 import type { Repository } from '../repository/repository'
 import type { LiveCluster } from './live-cluster'
 
@@ -17,6 +17,9 @@ import type { LiveCluster } from './live-cluster'
  * A run uses a line only if its last point is in that past. Otherwise it begins another line. All
  * that a run continues, waits for or deletes lies in its line, so it never touches a twin's points.
  *
+ * A cluster with full disks cannot note a point. Its manifest names the last point that was noted,
+ * and it is the own point of every cluster that knows that one.
+ *
  * Two twins may find the same line to be theirs at the same time. So each looks for the other's
  * points before and after it writes its manifest, and gives way to them. At least one sees the
  * other, and both stay only if a runner dies just after its manifest.
@@ -25,11 +28,12 @@ import type { LiveCluster } from './live-cluster'
  * was lost would look like a twin.
  */
 
+/** The facts about a point that the cluster's history lacks. */
 export interface Evidence {
-  /** Whether the cluster's history has the point. */
-  readonly isNoted: boolean
   /** Undefined if it cannot be read. */
   readonly manifest: Pick<Manifest, 'lineage'> | undefined
+  /** Whether the history lacks the point that the manifest names as `lastNoted`. */
+  readonly followsUnknown?: boolean
   /** Whether the cluster's last report of this address has the point's time. */
   readonly isReported: boolean
 }
@@ -38,14 +42,16 @@ export interface Evidence {
  * Pure. A point without a lineage could not be noted: it is from 0.4.0, from below the feature
  * level, or from a cluster with full disks. Its cluster goes on with it.
  */
-export function isInOwnPast({ isNoted, manifest, isReported }: Evidence): boolean {
-  return isNoted || (manifest === undefined ? isReported : manifest.lineage === undefined)
+export function isInOwnPast({ manifest, followsUnknown, isReported }: Evidence): boolean {
+  return manifest === undefined ? isReported : manifest.lineage === undefined && !followsUnknown
 }
 
 export interface OwnLine {
   readonly name: string
   /** The points of its last chain. Empty if the line is new. */
   readonly latest: readonly PointName[]
+  /** The last of its points that the cluster's history has, if that is known. */
+  readonly lastNoted?: PointName | undefined
   /** If the line is new because the others are not the cluster's own: the last of their points. */
   readonly twin?: PointName | undefined
 }
@@ -73,9 +79,14 @@ export class LineFinder {
       if (latest.length > 0) used.unshift({ name, latest })
     }
     // Runners of 0.4.0 write to the first line, also after their cluster has left it.
-    for (const line of used) if (await cluster.hasNoted(line.latest.at(-1)!)) return line
     for (const line of used) {
-      if (await this.isOwn(line.latest.at(-1)!, false, acceptsOtherKey)) return line
+      const last = line.latest.at(-1)!
+      if (await cluster.hasNoted(last)) return { ...line, lastNoted: last }
+    }
+    for (const line of used) {
+      const last = line.latest.at(-1)!
+      const manifest = await this.manifestOf(last, acceptsOtherKey)
+      if (await this.isOwn(last, manifest)) return { ...line, lastNoted: lastNotedOf(manifest) }
     }
     // A line without points may have the copies of files that an interrupted run has made.
     let number = 1
@@ -92,21 +103,29 @@ export class LineFinder {
     for (const chain of await repository.chains(line)) {
       if (first !== undefined && byAge(chain, first) < 0) continue
       for (const point of (await repository.listChain(chain.name)).points) {
-        if (known.has(point.name)) continue
-        if (await this.isOwn(point, await cluster.hasNoted(point), true)) continue
+        if (known.has(point.name) || (await cluster.hasNoted(point))) continue
+        if (await this.isOwn(point, await this.manifestOf(point, true))) continue
         const message = `another cluster with the same id has just written to ${repository.address}`
         throw new LineTaken('CASSIO_REFUSED', message, { advice: 'Try again.' })
       }
     }
   }
 
-  private async isOwn(point: PointName, isNoted: boolean, acceptsOtherKey: boolean) {
-    const read = () =>
-      this.repository.manifest(point.name).catch((error) => {
-        if (acceptsOtherKey ? isUnreadable(error) : isDamage(error)) return undefined
-        throw error
-      })
-    const isReported = point.takenAtMs === this.reportedAtMs
-    return isInOwnPast({ isNoted, isReported, manifest: isNoted ? undefined : await read() })
+  /** Judges a point that the cluster's history lacks. */
+  private async isOwn(point: PointName, manifest: Manifest | undefined): Promise<boolean> {
+    const lastNoted = lastNotedOf(manifest)
+    const followsUnknown = lastNoted !== undefined && !(await this.cluster.hasNoted(lastNoted))
+    return isInOwnPast({ manifest, followsUnknown, isReported: point.takenAtMs === this.reportedAtMs })
   }
+
+  private manifestOf(point: PointName, acceptsOtherKey: boolean): Promise<Manifest | undefined> {
+    return this.repository.manifest(point.name).catch((error) => {
+      if (acceptsOtherKey ? isUnreadable(error) : isDamage(error)) return undefined
+      throw error
+    })
+  }
+}
+
+function lastNotedOf(manifest: Manifest | undefined): PointName | undefined {
+  return parsePointName(manifest?.lastNoted ?? '')
 }

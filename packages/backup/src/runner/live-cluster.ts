@@ -27,7 +27,7 @@ export interface LiveCluster {
   hasNoted(point: PointName): Promise<boolean>
   /** Adds a point to the history. @returns false below the feature level, or with full disks. */
   note(point: PointName): Promise<boolean>
-  /** Lets the history of a chain expire, after the next one has begun. Never rejects. */
+  /** Lets the history of a chain expire, after a point of a later one was noted. Never rejects. */
   letExpire(chain: string): Promise<void>
 }
 

@@ -120,7 +120,7 @@ export class PointWriter {
 
   /** Makes the point exist. If it rejects, the point may exist all the same, and is complete. */
   async saveManifest(
-    facts: Pick<Manifest, 'parent' | 'lineage' | 'clockAheadMs'>,
+    facts: Pick<Manifest, 'parent' | 'lineage' | 'lastNoted' | 'clockAheadMs'>,
   ): Promise<Manifest> {
     const { clusterId, takenAtMs, featureLevel, access, partitionBits, next, only } = this.cut
     const { cellCount, cellBytes, valueBytesMax } = this.survey

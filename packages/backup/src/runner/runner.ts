@@ -244,7 +244,10 @@ export class Runner {
     const { point, manifest } = written
     this.ownAtMs = point.takenAtMs
     const reportProblem = await this.report(point.takenAtMs, gapsOf(manifest))
-    if (!cut.isIncrement && line.latest[0]) await this.cluster.letExpire(line.latest[0].chain)
+    const { lastNoted } = line
+    if (manifest.lineage !== undefined && lastNoted && lastNoted.chain !== point.chain) {
+      await this.cluster.letExpire(lastNoted.chain)
+    }
     const deleted = cut.isIncrement
       ? undefined
       : await this.deleteExpired(repository, { newest: point, cutAtMs, segmentsBefore })
@@ -299,7 +302,7 @@ export class Runner {
     const aheadMs = Math.round(cut.takenAtMs - cutAtMs)
     const facts = {
       parent: parent?.name,
-      lineage: isNoted ? cut.lineage : undefined,
+      ...(isNoted ? { lineage: cut.lineage } : { lastNoted: line.lastNoted?.name }),
       clockAheadMs: Math.abs(aheadMs) < CLOCKS_AGREE_MS ? undefined : aheadMs,
     }
     const manifest = await writer.saveManifest(facts).finally(async () => {

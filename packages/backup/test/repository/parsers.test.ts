@@ -45,7 +45,7 @@ testSeeds('repository: manifests, lists and indexes: round trips, and damage', 1
     ...(random.chance(0.5) && {
       lineage: { nodes: some(() => ['id', 'a:1'] as const), members: some(() => 'id') },
       lacking: [{ name: 'cache', id: 257, replicationFactor: 1 }],
-      ...{ damagedFileCount: count(), clockAheadMs: -count() },
+      ...{ damagedFileCount: count(), clockAheadMs: -count(), lastNoted: 'point' },
     }),
     ...{ next: random.bytes(random.below(30)), cellCount: count(), cellBytes: count() },
     ...{ valueBytesMax: count(), fileCount: count(), fileBytes: count(), inPlaceCount: count() },

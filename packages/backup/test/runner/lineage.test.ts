@@ -91,6 +91,16 @@ test('lineage: points that could not be noted, as those of 0.4.0: the chain goes
   }
 })
 
+test('lineage: the survivor cannot note its points, as with full disks: a twin leaves them alone', async () => {
+  const [world, survivor, stale] = await twins()
+  await saveOf(world, survivor)
+  survivor.keepsHistory = false
+  for (const isFull of [true, true, false]) await saveOf(world, survivor, { isFull })
+  expect((await saveOf(world, stale, { keepMs: 1 })).point.line).toBe(`${stale.id}.2`)
+  survivor.keepsHistory = true
+  expect((await saveOf(world, survivor)).point).toMatchObject({ line: survivor.id, number: 2 })
+})
+
 test('lineage: a twin with another key: is refused, and with --full gets its own line', async () => {
   const [world, original, clone] = await twins()
   await saveOf(world, original)
@@ -100,12 +110,12 @@ test('lineage: a twin with another key: is refused, and with --full gets its own
 })
 
 test.each([
-  [{ isNoted: true, manifest: undefined, isReported: false }, true],
-  [{ isNoted: false, manifest: { lineage: { nodes: [], members: [] } }, isReported: true }, false],
-  [{ isNoted: false, manifest: {}, isReported: false }, true],
-  [{ isNoted: false, manifest: undefined, isReported: true }, true],
-  [{ isNoted: false, manifest: undefined, isReported: false }, false],
-])('lineage: a point with %j: is in the own past: %s', (evidence, isOwn) => {
+  [{ manifest: {}, followsUnknown: true, isReported: false }, false],
+  [{ manifest: { lineage: { nodes: [], members: [] } }, isReported: true }, false],
+  [{ manifest: {}, isReported: false }, true],
+  [{ manifest: undefined, isReported: true }, true],
+  [{ manifest: undefined, isReported: false }, false],
+])('lineage: a point that was not noted, with %j: is in the own past: %s', (evidence, isOwn) => {
   expect(isInOwnPast(evidence)).toBe(isOwn)
 })
 
