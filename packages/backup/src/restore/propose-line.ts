@@ -2,6 +2,9 @@ import type { Lineage } from '../cells/cell-source'
 
 /** Says which line a restore probably means, where the address has several. Pure. */
 
+/** A stale twin may go on for this long after the survivor's last point, and is still passed over. */
+const STALE_LEAD_MS_MAX = 86_400_000
+
 export interface LineFacts {
   readonly line: string
   /** The value of `--cluster` that chooses it. */
@@ -43,7 +46,8 @@ export function isGivenUp(facts: LineFacts, lines: readonly LineFacts[]): boolea
 /**
  * A wrong proposal that a job accepts restores the wrong data, so there is none in case of doubt:
  * for clusters that ran side by side, for twins of equal standing, and for a cluster that has data
- * of its own without having been restored.
+ * of its own without having been restored. A drill that gives up the home in a clone looks like the
+ * real loss, so there is also none if the side that was given up has gone on for much longer.
  */
 export function proposeLine(
   lines: readonly LineFacts[],
@@ -56,6 +60,10 @@ export function proposeLine(
     .filter((each) => each.hasPoint && !each.isEmpty && !isGivenUp(each, lines))
     .sort((a, b) => b.untilMs - a.untilMs)
   if (last === undefined) return undefined
+  const isRival = (twin: LineFacts) =>
+    !isGivenUp(twin, lines) || twin.untilMs > last.untilMs + STALE_LEAD_MS_MAX
+  const twins = lines.filter((each) => each !== last && each.clusterId === last.clusterId)
+  if (twins.some(isRival)) return undefined
   if (isOwn(last)) return earlier.length === 0 ? last : undefined
   const isBefore = (a: LineFacts, b: LineFacts) =>
     a.clusterId !== b.clusterId && a.untilMs < b.fromMs

@@ -40,6 +40,17 @@ test.each<[string, LineFacts[], string | undefined, boolean?]>([
     'a',
   ],
   ['a clone', [facts('a', 1, 2, on('x', 'x')), facts('a.2', 3, 4, on('x', 'x'))], undefined],
+  ['a clone, and the original was emptied', [facts('a', 1, 4, EMPTY), facts('a.2', 2, 3)], undefined],
+  [
+    'a clone, and --keep has deleted the points of the original up to --at',
+    [facts('a', 3, 4, { hasPoint: false }), facts('a.2', 1, 2)],
+    undefined,
+  ],
+  [
+    'a clone gave the home up in a drill, months ago',
+    [facts('a', 1, 9e9, on('e', 'e', 'w')), facts('a.2', 2, 3, on('w', 'w'))],
+    undefined,
+  ],
   [
     'a site was given up',
     [facts('a', 1, 2, on('w', 'w')), facts('a.2', 3, 4, on('e', 'e', 'w'))],
