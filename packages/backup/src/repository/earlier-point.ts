@@ -5,7 +5,10 @@ import { byAge, type PointName, parseChainName } from './names'
 import { openPoint } from './open-point'
 import type { Repository } from './repository'
 
-/** Finds the point to use in place of one that is damaged, or that lacks a keyspace. */
+/** Finds the point to use in place of one that is damaged, lacks a keyspace, or is misdated. */
+
+/** A search by the runner's clock reads at most this many manifests: five days at one in 5m. */
+const DATED_POINTS_MAX = 1_440
 
 /**
  * Returns the last earlier point of the line whose objects are all there.
@@ -28,6 +31,31 @@ export async function lastIntactPoint(
     if (intact >= 0) return points[intact]
   }
   return undefined
+}
+
+/**
+ * Returns the last point that was taken up to `atMs` by the cluster's clock and by the runner's.
+ * A single node has no others to confirm its clock, and two nodes that disagree cannot tell which
+ * is right.
+ */
+export async function lastPointByBothClocks(
+  repository: Repository,
+  line: string,
+  atMs: number,
+): Promise<PointName | undefined> {
+  const points = (await repository.points(line))
+    .filter(({ takenAtMs }) => takenAtMs <= atMs)
+    .sort((a, b) => b.takenAtMs - a.takenAtMs)
+  for (const point of points.slice(0, DATED_POINTS_MAX)) {
+    if ((await runnerTimeOf(repository, point)) <= atMs) return point
+  }
+  return undefined
+}
+
+/** When the point was taken by the runner's clock, as far as its manifest says. */
+export async function runnerTimeOf(repository: Repository, point: PointName): Promise<number> {
+  const manifest = await repository.manifest(point.name).catch(undefinedIfUnreadable)
+  return point.takenAtMs - (manifest?.clockAheadMs ?? 0)
 }
 
 export async function lastPointWith(

@@ -2,7 +2,7 @@ import type { Lineage } from '../cells/cell-source'
 
 /** Says which line a restore probably means, where the address has several. Pure. */
 
-/** A stale twin may go on for this long after the survivor's last point, and is still passed over. */
+/** A given-up twin is passed over if it ends at most this long after the survivor's last point. */
 const STALE_LEAD_MS_MAX = 86_400_000
 
 export interface LineFacts {

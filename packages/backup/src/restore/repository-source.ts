@@ -3,7 +3,12 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { Scratch } from '../cells/scratch'
 import { readContents } from '../contents/read-contents'
 import { choosePoint, labelOf, matchingLines, pointIn } from '../repository/choose-point'
-import { lastIntactPoint, lastPointWith } from '../repository/earlier-point'
+import {
+  lastIntactPoint,
+  lastPointByBothClocks,
+  lastPointWith,
+  runnerTimeOf,
+} from '../repository/earlier-point'
 import { DamagedObject, isDamage, undefinedIfUnreadable } from '../repository/errors'
 import { type PointName, parseLineName } from '../repository/names'
 import { openPoint } from '../repository/open-point'
@@ -12,7 +17,7 @@ import type { Repository } from '../repository/repository'
 import type { SavedPoint } from '../repository/saved-point'
 import { type LineFacts, proposeLine, type TargetFacts } from './propose-line'
 import type { RestoreSource } from './restore'
-import type { Proposal } from './restore-plan'
+import type { LabeledPoint, Proposal } from './restore-plan'
 
 /** A larger point counts as having data, and is not read to find that out. */
 const EMPTY_BYTES_MAX = 4 * 1024 * 1024
@@ -58,10 +63,10 @@ export class RepositorySource implements RestoreSource {
 
   async open(name: string | undefined, target?: TargetFacts): Promise<SavedPoint> {
     const { repository } = this
-    const { atMs, scratch } = this.options
+    const { scratch } = this.options
     this.isContinued = name !== undefined
     if (name !== undefined) return this.openMarked(await choosePoint(repository, { name }))
-    const wanted = await pointIn(repository, await this.findLine(target), atMs)
+    const wanted = await this.findPoint(await this.findLine(target))
     try {
       return await this.openMarked(wanted)
     } catch (damage) {
@@ -77,18 +82,19 @@ export class RepositorySource implements RestoreSource {
    * Returns the last point that does not need the pack whose bytes were found to be wrong.
    * Undefined if there is none, or if the error is another one.
    */
-  async pointWithout(error: unknown): Promise<PointName | undefined> {
+  async pointWithout(error: unknown): Promise<LabeledPoint | undefined> {
     const { opened, repository, options } = this
     if (!(error instanceof DamagedObject) || opened === undefined) return undefined
     if (!error.object.startsWith(`${opened.name.chain}/`)) return undefined
-    return lastIntactPoint(repository, opened.name, options.scratch, error.object)
+    return this.labeled(
+      await lastIntactPoint(repository, opened.name, options.scratch, error.object),
+    )
   }
 
-  /** Returns the last earlier point that has a keyspace which the open one lacks. */
-  async pointWith(keyspace: string): Promise<PointName | undefined> {
-    const { name, point } = this.opened!
-    const lacking = point.lacking?.find((each) => each.name === keyspace)
-    return lacking && lastPointWith(this.repository, name, lacking.id)
+  async pointWith(keyspace: string): Promise<LabeledPoint | undefined> {
+    const { opened, repository } = this
+    const lacking = opened?.point.lacking?.find((each) => each.name === keyspace)
+    return lacking && this.labeled(await lastPointWith(repository, opened!.name, lacking.id))
   }
 
   /**
@@ -98,6 +104,11 @@ export class RepositorySource implements RestoreSource {
   async close(isNeededAgain = false): Promise<void> {
     if (isNeededAgain) this.mark?.leave()
     else await this.mark?.remove()
+  }
+
+  /** Advice must name the line: by the next command, the target may have begun one of its own. */
+  private async labeled(point: PointName | undefined): Promise<LabeledPoint | undefined> {
+    return point && { ...point, label: labelOf(point.line, await this.repository.lines(), 8) }
   }
 
   /** The mark comes first, so that a point which opens is protected. */
@@ -110,6 +121,20 @@ export class RepositorySource implements RestoreSource {
     const point = await openPoint(repository, name, scratch)
     this.opened = { name, point }
     return point
+  }
+
+  private async findPoint(line: string): Promise<PointName> {
+    const { repository } = this
+    const { atMs } = this.options
+    const found = await pointIn(repository, line, atMs)
+    // The exact time of a point chooses it, whatever the clocks said.
+    if (atMs === undefined || atMs === found.takenAtMs) return found
+    const runnerTimeMs = await runnerTimeOf(repository, found)
+    if (runnerTimeMs <= atMs) return found
+    const proposed = await lastPointByBothClocks(repository, line, atMs)
+    if (proposed === undefined) return found
+    this.proposals.push({ about: 'time', doubted: found, runnerTimeMs, proposed })
+    return proposed
   }
 
   private async findLine(target: TargetFacts | undefined): Promise<string> {

@@ -12,6 +12,13 @@ import type { LineFacts } from './propose-line'
 export type Proposal =
   /** The address has several lines. */
   | { readonly about: 'line'; readonly lines: readonly LineFacts[]; readonly proposed: LineFacts }
+  /** The last point up to the given time may be from after it: the runner's clock says so. */
+  | {
+      readonly about: 'time'
+      readonly doubted: PointName
+      readonly runnerTimeMs: number
+      readonly proposed: PointName
+    }
   /** The point that was asked for is damaged. */
   | {
       readonly about: 'point'
@@ -19,8 +26,21 @@ export type Proposal =
       readonly damage: CassioError
       readonly proposed: PointName
     }
+  /** The point lacks keyspaces that earlier ones have. The proposal is to restore the rest. */
+  | { readonly about: 'lacking'; readonly keyspaces: readonly LackingKeyspace[] }
   /** The cluster cannot have the saved replicas of these keyspaces. */
   | { readonly about: 'replicas'; readonly fits: readonly Fit[] }
+
+/** A point, with the value of `--cluster` that chooses its line. */
+export interface LabeledPoint extends PointName {
+  readonly label: string
+}
+
+export interface LackingKeyspace {
+  readonly name: string
+  /** The last point that has it. */
+  readonly earlier: LabeledPoint
+}
 
 export interface RestorePlan {
   readonly proposals: readonly Proposal[]

@@ -27,7 +27,13 @@ import { LeaseGuard } from './lease-guard'
 import { type KeyspaceChoice, routesOf } from './plan-keyspaces'
 import type { TargetFacts } from './propose-line'
 import { type PassParts, RestorePass } from './restore-pass'
-import { checkAll, type Proposal, type RestorePlan } from './restore-plan'
+import {
+  checkAll,
+  type LabeledPoint,
+  type LackingKeyspace,
+  type Proposal,
+  type RestorePlan,
+} from './restore-plan'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
 import { SavedNames } from './saved-names'
@@ -63,6 +69,8 @@ export interface RestoreSource {
   open(name: string | undefined, target?: TargetFacts): Promise<SavedPoint>
   /** The choices that `open` has made, and that the user has yet to accept. */
   readonly proposals?: readonly Proposal[]
+  /** Returns the last earlier point that has a keyspace which the open one lacks. */
+  pointWith?(keyspace: string): Promise<LabeledPoint | undefined>
 }
 
 export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isHomeOnly'> {
@@ -211,6 +219,8 @@ class RestoreRun {
     const resumed = continues && hasKeys ? earlier : undefined
     const fits = keyspaces.fits.filter(({ isAsSaved }) => !isAsSaved)
     const proposals = [...(this.source.proposals ?? [])]
+    const lacking = record === undefined ? await this.findLacking(keyspaces) : []
+    if (lacking.length > 0) proposals.push({ about: 'lacking', keyspaces: lacking })
     if (fits.length > 0) proposals.push({ about: 'replicas', fits })
     options.onPoint?.(point, resumed && record?.done, proposals)
     const { users, tls } = accessOf(point)
@@ -285,6 +295,16 @@ class RestoreRun {
     if (start.do === 'begin-unrecorded') await write()
     else await this.recorded(known!, point, pass, resumed ? record!.done : 0, write)
     return { outcome: 'restored', changes: pass.changes, ...facts }
+  }
+
+  /** Nodes often die one by one, so the last point before a disaster may be an incomplete one. */
+  private async findLacking(keyspaces: RestoredKeyspaces): Promise<LackingKeyspace[]> {
+    const found: LackingKeyspace[] = []
+    for (const { name, isLacking } of keyspaces.all.values()) {
+      const earlier = isLacking ? await this.source.pointWith?.(name) : undefined
+      if (earlier !== undefined) found.push({ name, earlier })
+    }
+    return found
   }
 
   private async askCaller(): Promise<Caller> {

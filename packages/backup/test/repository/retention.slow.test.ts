@@ -57,6 +57,23 @@ test("retention: the cluster's clock jumps ahead, and then far back: no point is
   expect(await choosePoint(world.repository)).toEqual(points.at(-1))
 })
 
+test("--at: a single node's clock was behind: the plan proposes a point that both clocks put before", async () => {
+  const world = new World()
+  const { point: good } = await world.backUp()
+  await world.simulation.advance(2 * HOUR_MS)
+  world.cluster.skewMs = -HOUR_MS
+  const { point: late } = await world.backUp()
+  const open = async (atMs: number) => {
+    const source = new RepositorySource(world.repository, {
+      ...{ ports: world.start().ports, scratch: world.scratch, choice: '', atMs, isReadOnly: true },
+      chooseLine: () => Promise.reject(new Error('there is only one')),
+    })
+    return [(await source.open(undefined)).name, ...source.proposals.map(({ about }) => about)]
+  }
+  expect(await open(late.takenAtMs + HOUR_MS / 2)).toEqual([good.name, 'time'])
+  for (const ms of [0, 2 * HOUR_MS]) expect(await open(late.takenAtMs + ms)).toEqual([late.name])
+})
+
 test('retention: a listing that lacks the new point, or a parent: their files stay', async () => {
   for (const hidden of [/\/000002-[^/]+\/000000-/, /\/000001-[^/]+\/000001-/]) {
     const world = new World()

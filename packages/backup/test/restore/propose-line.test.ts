@@ -40,7 +40,11 @@ test.each<[string, LineFacts[], string | undefined, boolean?]>([
     'a',
   ],
   ['a clone', [facts('a', 1, 2, on('x', 'x')), facts('a.2', 3, 4, on('x', 'x'))], undefined],
-  ['a clone, and the original was emptied', [facts('a', 1, 4, EMPTY), facts('a.2', 2, 3)], undefined],
+  [
+    'a clone, and the original was emptied',
+    [facts('a', 1, 4, EMPTY), facts('a.2', 2, 3)],
+    undefined,
+  ],
   [
     'a clone, and --keep has deleted the points of the original up to --at',
     [facts('a', 3, 4, { hasPoint: false }), facts('a.2', 1, 2)],

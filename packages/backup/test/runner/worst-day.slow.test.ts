@@ -66,7 +66,7 @@ test('a cache with one replica and a node down: the rest is saved, and all say w
   await site.run(client.access.addUser('ann', { grants }))
   await fill(site, 'cache', 9, 'cached')
   await prove(site)
-  await site.backUp()
+  const complete = await site.backUp()
   await fill(site, 'orders', 1, 'ordered')
   cluster.kill(2)
   await cluster.advance(10_000)
@@ -98,7 +98,10 @@ test('a cache with one replica and a node down: the rest is saved, and all say w
 
   await site.run(cluster.restart(2))
   await cluster.advance(5_000)
-  const { changes } = await site.restore()
+  const plans: RestorePlan[] = []
+  const { changes } = await site.restore({ confirm: async (plan) => plans.push(plan) > 0 })
+  const keyspaces = [{ name: 'cache', earlier: { name: complete.point.name } }]
+  expect(plans).toMatchObject([{ proposals: [{ about: 'lacking', keyspaces }] }])
   expect([changes.leftOut.keyspaces, isComplete(changes)]).toEqual([['cache'], false])
   expect(Object.keys(await textsIn(site, 'cache'))).toHaveLength(9)
   expect((await site.run(client.access.users())).users[0]!.grants).toMatchObject([

@@ -1,28 +1,37 @@
 import {
   type Fit,
   isGivenUp,
+  type LabeledPoint,
+  type LackingKeyspace,
   type LineFacts,
   type PointName,
   type Proposal,
   type Replicas,
 } from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
-import { CassioError, describeScheme, type ErrorCode } from '@cassiopeia/protocol'
+import { CassioError, describeGaps, describeScheme, type ErrorCode } from '@cassiopeia/protocol'
 import { formatBytes } from '../../output/units'
 import { counted } from './render-backup'
 
 /** Texts and JSON about the open questions of a restore. Pure. */
 
-/** Each question has the code with which a restore has always refused to answer it itself. */
+/** The code with which a restore ends if a question stays open. Scripts rely on these. */
 const CODES: Readonly<Record<Proposal['about'], ErrorCode>> = Object.freeze({
   line: 'CASSIO_INVALID',
+  time: 'CASSIO_INVALID',
   point: 'CASSIO_CORRUPT',
+  lacking: 'CASSIO_NO_KEYSPACE',
   replicas: 'CASSIO_REFUSED',
 })
 
 /** The option that chooses exactly this point of its line. */
 export function atOption({ takenAtMs }: Pick<PointName, 'takenAtMs'>): string {
   return `--at ${new Date(takenAtMs).toISOString()}`
+}
+
+/** The options that choose exactly this point, whatever other lines its address has. */
+export function pointOptions(point: LabeledPoint): string {
+  return `--cluster ${point.label} ${atOption(point)}`
 }
 
 /** One row for each line. @param ownId The id of the cluster that is restored into. */
@@ -70,6 +79,17 @@ export function proposalToJson(proposal: Proposal, ownId: string | undefined): o
       keyspaces: proposal.fits.map(({ saved, replicas }) => ({ name: saved.name, ...replicas })),
     }
   }
+  if (proposal.about === 'lacking') {
+    const keyspaces = proposal.keyspaces.map(({ name, earlier }) => ({
+      name,
+      earlier: earlier.name,
+    }))
+    return { about, keyspaces }
+  }
+  if (proposal.about === 'time') {
+    const { doubted, runnerTimeMs, proposed } = proposal
+    return { about, doubted: doubted.name, runnerTimeMs, proposed: proposed.name }
+  }
   if (proposal.about === 'point') {
     const { damaged, damage, proposed } = proposal
     return { about, damaged: damaged.name, problem: damage.message, proposed: proposed.name }
@@ -111,9 +131,19 @@ function questionOf(proposal: Proposal): string {
       ? `the address has backups of ${clusters} clusters`
       : `the address has ${proposal.lines.length} lines of backups, since a cluster had a twin`
   }
+  if (proposal.about === 'time') {
+    const [time, other] = [proposal.doubted.takenAtMs, proposal.runnerTimeMs].map((ms) =>
+      formatTime(ms),
+    )
+    return `the point of ${time} may be too late: the backup's machine has dated it ${other}`
+  }
   if (proposal.about === 'point') {
     const time = formatTime(proposal.damaged.takenAtMs)
     return `the point of ${time} cannot be restored: ${proposal.damage.message}`
+  }
+  if (proposal.about === 'lacking') {
+    const keyspaces = proposal.keyspaces.map(({ name }) => name)
+    return `the point lacks ${describeGaps({ keyspaces, files: 0 })}`
   }
   const names = proposal.fits.map(({ saved }) => saved.name).join(', ')
   return `this cluster cannot have the saved replicas of ${names}`
@@ -123,15 +153,35 @@ function detailsOf(proposal: Proposal, ownId: string | undefined): string[] {
   if (proposal.about === 'line') {
     return [...renderLines(proposal.lines, ownId), `proposed: --cluster ${proposal.proposed.label}`]
   }
+  if (proposal.about === 'time') {
+    return [
+      `proposed: the last point that is early enough by both clocks, ${atOption(proposal.proposed)}`,
+    ]
+  }
   if (proposal.about === 'point') {
     return [`proposed: the last point that has all its objects, ${atOption(proposal.proposed)}`]
+  }
+  if (proposal.about === 'lacking') {
+    return [
+      'proposed: restore the rest. Afterwards, earlier keys can be restored with:',
+      ...proposal.keyspaces.map(
+        ({ name, earlier }) => `  --keyspace ${name} ${pointOptions(earlier)}`,
+      ),
+      `or take everything from an earlier point: ${atOption(earliestOf(proposal.keyspaces))}`,
+    ]
   }
   return proposal.fits.map(renderFit)
 }
 
 function optionOf(proposal: Proposal): string {
   if (proposal.about === 'line') return '--cluster ID'
+  if (proposal.about === 'time') return atOption(proposal.doubted)
+  if (proposal.about === 'lacking') return atOption(earliestOf(proposal.keyspaces))
   return proposal.about === 'point' ? atOption(proposal.proposed) : '--rf or --rename-datacenters'
+}
+
+function earliestOf(keyspaces: readonly LackingKeyspace[]): PointName {
+  return keyspaces.map(({ earlier }) => earlier).sort((a, b) => a.takenAtMs - b.takenAtMs)[0]!
 }
 
 function renderFit({ saved: { name, scheme, replicationFactor }, replicas }: Fit): string {

@@ -1,13 +1,15 @@
-import type { Changes, SavedPoint } from '@cassiopeia/backup'
+import { type Changes, parseLineName, type SavedPoint } from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
 import { formatDuration } from '../../output/units'
 import { counted } from './render-backup'
 
 /** Texts about restores. Pure. */
 
-export function renderPoint({ takenAtMs, clusterId }: SavedPoint, nowMs: number): string {
+export function renderPoint({ name, takenAtMs, clusterId }: SavedPoint, nowMs: number): string {
   const age = formatDuration(Math.max(1_000, Math.round((nowMs - takenAtMs) / 1_000) * 1_000))
-  return `the point of ${formatTime(takenAtMs)} (${age} ago) of cluster ${clusterId.slice(0, 8)}`
+  const { number } = parseLineName(name.split('/')[0]!)
+  const cluster = clusterId.slice(0, 8) + (number > 1 ? `.${number}` : '')
+  return `the point of ${formatTime(takenAtMs)} (${age} ago) of cluster ${cluster}`
 }
 
 /** One line for keys, and one each for files, users and keyspaces if there are any. */

@@ -19,7 +19,7 @@ import { confirmPlan, showPlan } from './confirm-plan'
 import { exportToFile } from './export-point'
 import { backupPorts, openRepository } from './open-repository'
 import { parseMoment, sourceOf } from './point-choice'
-import { atOption } from './render-plan'
+import { pointOptions } from './render-plan'
 import { remarksOn, renderChanges, renderPoint } from './render-restore'
 import { RestoreProgress } from './restore-progress'
 
@@ -69,7 +69,7 @@ export async function runRestore(call: VerbCall): Promise<VerbOutcome> {
     const { hasWritten } = progress
     const damage = await withWayOut(error, source, hasWritten)
     if (damage !== undefined) throw damage
-    if (!hasWritten) throw error
+    if (!hasWritten) throw await withEarlierPoint(error, source, input.text('keyspace'))
     isUnfinished = true
     const message = 'the restore is unfinished; to continue it, repeat the command'
     if (call.request.signal.aborted) throw interrupted(call, undefined, `interrupted: ${message}`)
@@ -105,9 +105,18 @@ async function withWayOut(error: unknown, source: RepositorySource, hasWritten: 
   const earlier = await source.pointWithout(error).catch(() => undefined)
   const cancel = hasWritten || source.isContinued ? 'Type cassio restore --cancel. ' : ''
   const advice = earlier
-    ? `The last point without this object is ${atOption(earlier)}. Restore that one.`
+    ? `The last point without this object is ${pointOptions(earlier)}. Restore that one.`
     : error.advice
   return new CassioError(error.code, error.message, { advice: cancel + advice })
+}
+
+/** If the point lacks the keyspace that was asked for, this names the last point that has it. */
+async function withEarlierPoint(error: unknown, source: RepositorySource, keyspace = '') {
+  if (!(error instanceof CassioError) || error.code !== 'CASSIO_NO_KEYSPACE') return error
+  const earlier = await source.pointWith(keyspace).catch(() => undefined)
+  if (earlier === undefined) return error
+  const advice = `The last point that has it is ${pointOptions(earlier)}.`
+  return new CassioError(error.code, error.message, { advice })
 }
 
 function checkOptions(input: VerbInput): void {
@@ -239,12 +248,16 @@ async function printResult(
   for (const remark of remarksOn(changes)) note(remark)
   for (const name of changes.leftOut.keyspaces) {
     const earlier = await source.pointWith(name).catch(() => undefined)
-    const way = earlier ? ` An earlier point has them: --keyspace ${name} ${atOption(earlier)}` : ''
+    const way = earlier
+      ? ` An earlier point has them: --keyspace ${name} ${pointOptions(earlier)}`
+      : ''
     note(`Left out: the keys of the keyspace ${name}, which the point lacks.${way}`)
   }
   const { added, changed, unchanged } = changes.keys
-  if (input.flag('prefix') && added + changed + unchanged === 0 && !source.isContinued) {
-    note('warning: the point has no key with this prefix')
+  const files = changes.files.added + changes.files.changed + changes.files.unchanged
+  if (added + changed + unchanged + files === 0 && !source.isContinued) {
+    const what = input.flag('prefix') ? 'no key with this prefix' : 'no keys or files to restore'
+    note(`warning: the point has ${what}. cassio backups ADDRESS lists the others, for --at`)
   }
   if (isDone && input.flag('keyspace') && changes.keyspaces.added > 0 && mayHaveUsers) {
     note('The keyspace is new, so no user has a grant in it: cassio grant --keyspace')
