@@ -1,7 +1,14 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { isDamage, isUnreadable } from '../repository/errors'
 import type { Manifest } from '../repository/manifest'
-import { byAge, lineName, type PointName, parseChainName, parseLineName, parsePointName } from '../repository/names'
+import {
+  byAge,
+  lineName,
+  type PointName,
+  parseChainName,
+  parseLineName,
+  parsePointName,
+} from '../repository/names'
 import type { Repository } from '../repository/repository'
 import type { LiveCluster } from './live-cluster'
 
@@ -17,8 +24,8 @@ import type { LiveCluster } from './live-cluster'
  * A run uses a line only if its last point is in that past. Otherwise it begins another line. All
  * that a run continues, waits for or deletes lies in its line, so it never touches a twin's points.
  *
- * A cluster with full disks cannot note a point. Its manifest names the last point that was noted,
- * and it is the own point of every cluster that knows that one.
+ * If the cluster's disks fill during a run, the point cannot be noted. Its manifest then names the
+ * last point that was, and only a cluster that knows that one takes the new point for its own.
  *
  * Two twins may find the same line to be theirs at the same time. So each looks for the other's
  * points before and after it writes its manifest, and gives way to them. At least one sees the
@@ -95,6 +102,18 @@ export class LineFinder {
     return { name: lineName(clusterId, number), latest: [], twin: ends.at(-1) }
   }
 
+  /**
+   * Returns the time of the last point that the cluster knows at this address, if its line lacks
+   * that point: the volume is another one, or was put back from a copy. A twin's line may have it.
+   */
+  async vanishedAtMs({ name, latest, twin }: OwnLine): Promise<number | undefined> {
+    const { reportedAtMs = -1 } = this
+    if (twin !== undefined || reportedAtMs <= (latest.at(-1)?.takenAtMs ?? -1)) return undefined
+    // A clock that was ahead may have dated an earlier point.
+    const points = await this.repository.points(name)
+    return points.some(({ takenAtMs }) => takenAtMs === reportedAtMs) ? undefined : reportedAtMs
+  }
+
   /** @throws LineTaken if a twin has added a point to the line since `find`. */
   async checkStillOwn({ name: line, latest }: OwnLine, own: PointName): Promise<void> {
     const { repository, cluster } = this
@@ -115,7 +134,11 @@ export class LineFinder {
   private async isOwn(point: PointName, manifest: Manifest | undefined): Promise<boolean> {
     const lastNoted = lastNotedOf(manifest)
     const followsUnknown = lastNoted !== undefined && !(await this.cluster.hasNoted(lastNoted))
-    return isInOwnPast({ manifest, followsUnknown, isReported: point.takenAtMs === this.reportedAtMs })
+    return isInOwnPast({
+      manifest,
+      followsUnknown,
+      isReported: point.takenAtMs === this.reportedAtMs,
+    })
   }
 
   private manifestOf(point: PointName, acceptsOtherKey: boolean): Promise<Manifest | undefined> {

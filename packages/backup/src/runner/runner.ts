@@ -13,7 +13,12 @@ import {
   parseSegmentName,
 } from '../repository/names'
 import { REQUESTS_MAX, type Repository, type Sizes } from '../repository/repository'
-import { applyRetention, type Deleted, LEFTOVER_MS, type RetentionOptions } from '../repository/retention'
+import {
+  applyRetention,
+  type Deleted,
+  LEFTOVER_MS,
+  type RetentionOptions,
+} from '../repository/retention'
 import { type Base, LatestChain } from './latest-chain'
 import { LineFinder, LineTaken, type OwnLine } from './lineage'
 import type { LiveCluster, RunLock } from './live-cluster'
@@ -156,10 +161,10 @@ export class Runner {
         const reportedAtMs = await this.cluster.reportedAtMs(repository.address)
         const finder = new LineFinder(repository, this.cluster, reportedAtMs)
         const line = await finder.find(clusterId, isFull)
-        const latest = line.latest.at(-1)
-        const isEmpty = (latest ?? line.twin) === undefined
-        if (isEmpty && reportedAtMs !== undefined && !startsOver) {
-          throw vanished(repository.address, reportedAtMs)
+        const vanishedAtMs = await finder.vanishedAtMs(line)
+        const isEmpty = line.latest.length === 0
+        if (isEmpty && vanishedAtMs !== undefined && !startsOver) {
+          throw vanished(repository.address, vanishedAtMs)
         }
         const base = await this.latest.find(repository, line.name, terms)
         await this.announce()
@@ -167,8 +172,7 @@ export class Runner {
         const isRecent = Math.abs(nowMs - recentAtMs) < unlessWithinMs
         if (isRecent && recentAtMs !== this.ownAtMs) return { recentAtMs }
         const saved = await this.save({ repository, lock, finder, line, base, signal }, clusterId)
-        const isBehind = latest !== undefined && latest.takenAtMs < (reportedAtMs ?? 0)
-        return { ...saved, twin: line.twin, vanishedAtMs: isBehind ? reportedAtMs : undefined }
+        return { ...saved, twin: line.twin, vanishedAtMs: isEmpty ? undefined : vanishedAtMs }
       })
     try {
       return await repeated(attempt)

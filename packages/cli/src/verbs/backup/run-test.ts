@@ -11,8 +11,13 @@ import {
   type TestResult,
 } from '@cassiopeia/backup'
 import { CassioClient } from '@cassiopeia/client'
-import type { Ports } from '@cassiopeia/env'
-import { CassioError, VALUE_BYTES_DEFAULT } from '@cassiopeia/protocol'
+import { formatTime, type Ports } from '@cassiopeia/env'
+import {
+  CassioError,
+  FeatureLevel,
+  featureLevelOf,
+  VALUE_BYTES_DEFAULT,
+} from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
 import { formatBytes, formatDuration } from '../../output/units'
 import { invalid, type VerbCall, type VerbOutcome } from '../verb'
@@ -31,6 +36,8 @@ const NODE_MEMORY_BYTES = 256 * 2 ** 20
 interface Owner {
   readonly client: CassioClient
   readonly line: string
+  /** The time of its last point there, if the address lacks that point. */
+  readonly vanishedAtMs: number | undefined
 }
 
 /** `cassio backups ADDRESS --test`. */
@@ -46,8 +53,9 @@ export async function runTest(call: VerbCall): Promise<VerbOutcome> {
   const scratch = new Scratch(ports, tmpdir())
   const source = sourceOf(call, { repository, ports, scratch, cluster })
   try {
-    const point = await source.open(undefined)
     // The test of an earlier point would not answer the question.
+    if (!input.flag('cluster')) checkHasLatest(owner, repository)
+    const point = await source.open(undefined)
     for (const proposal of source.proposals) {
       if (proposal.about !== 'point') continue
       const advice = `The last point that has all its objects is ${atOption(proposal.proposed)}.`
@@ -81,13 +89,26 @@ async function findOwner(call: VerbCall, repository: Repository, ports: Ports) {
       cluster,
       await cluster.reportedAtMs(repository.address),
     )
-    const { name, latest } = await finder.find(clusterId, true)
-    if (latest.length > 0) return { client, line: name } satisfies Owner
+    const line = await finder.find(clusterId, true)
+    const vanishedAtMs = await finder.vanishedAtMs(line)
+    if (line.latest.length > 0 || vanishedAtMs !== undefined) {
+      return { client, line: line.name, vanishedAtMs } satisfies Owner
+    }
     return new CassioError('CASSIO_REFUSED', 'the cluster that answers has no backups there')
   } catch (error) {
     if (error instanceof CassioError && !error.code.startsWith('CASSIO_BUCKET_')) return error
     throw error
   }
+}
+
+/** @throws CassioError CASSIO_CORRUPT if the address lacks the cluster's last point. */
+function checkHasLatest(owner: Owner | CassioError, { address }: Repository): void {
+  if (owner instanceof CassioError || owner.vanishedAtMs === undefined) return
+  const message = `${address} lacks the point of ${formatTime(owner.vanishedAtMs)} that was saved there`
+  const advice =
+    'Check that its volume is mounted, and that this is the same machine or S3 server. ' +
+    'To test what is there, add --cluster ID.'
+  throw new CassioError('CASSIO_CORRUPT', message, { advice })
 }
 
 async function inTemporaryNode(call: VerbCall, point: SavedPoint, ports: Ports, scratch: Scratch) {
@@ -123,7 +144,12 @@ async function report(
   { restoreMs }: TestResult,
 ): Promise<string | undefined> {
   if (owner instanceof CassioError) return owner.message
+  if (owner.vanishedAtMs !== undefined) return "the address lacks the cluster's last point"
   if (!point.name.startsWith(`${owner.line}/`)) return 'the point is of another cluster'
+  // Nodes up to 0.4.0 would call the report malformed.
+  if (featureLevelOf(owner.client.clusterMap()) < FeatureLevel.backupHealth) {
+    return `that needs feature level ${FeatureLevel.backupHealth}`
+  }
   try {
     await reportTest(owner.client, address, restoreMs)
     return undefined

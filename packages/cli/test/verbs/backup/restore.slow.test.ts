@@ -24,6 +24,9 @@ describe('cassio restore', () => {
     expect(unclear.err).toMatch(/backups of 2 clusters\n.* B, on .*\n.* empty, on .*this cluster\n/)
     expect(unclear.err).toContain('add --accept')
     expect((await on(fresh, 'restore @ --dry-run')).out).toMatch(/^keys: {2}3 to add/)
+    const { clusterId } = JSON.parse((await on(fresh, 'status --json')).out)
+    const empty = await on(fresh, `restore @ --dry-run --cluster ${clusterId}`)
+    expect(empty.err).toContain('warning: the point has no keys or files')
     const { code, out } = await on(fresh, 'restore @ --once --json')
     expect([code, JSON.parse(out)]).toMatchObject([0, { outcome: 'restored', keys: { added: 3 } }])
     expect((await on(fresh, 'get user/2')).out).toContain('b')
@@ -53,7 +56,8 @@ describe('cassio restore', () => {
     const pack = join(own, latest.point, 'cells-000000')
     writeFileSync(pack, readFileSync(pack).fill(0, 9, 19))
     const refused = { code: 2, err: expect.stringContaining(at) }
-    expect(await on(old, `restore ${own}`)).toMatchObject(refused)
+    const err = expect.stringContaining(`--cluster ${intact.cluster.slice(0, 8)} ${at}`)
+    expect(await on(old, `restore ${own}`)).toMatchObject({ code: 2, err })
     expect((await on(old, `backups ${own} --test`)).code).toBe(1)
     rmSync(pack)
     expect(await on(old, `restore ${own} --yes`)).toMatchObject(refused)
@@ -62,6 +66,13 @@ describe('cassio restore', () => {
     const { code, out } = await on(old, `restore ${own} --accept --json`)
     expect([code, JSON.parse(out)]).toMatchObject([0, { point: intact.point, complete: true }])
     expect(readdirSync(own, { recursive: true }).join()).not.toContain('reading')
+
+    // Without its manifest, only the cluster knows that the point has existed.
+    rmSync(join(own, latest.point), { recursive: true })
+    expect(await on(old, `backups ${own} --test`)).toMatchObject({
+      code: 1,
+      out: expect.stringMatching(/^failed: .* lacks the point of .* that was saved there/),
+    })
   })
 
   test('after a wrong delete-prefix: it shows the plan, and needs --yes without a terminal', async () => {
