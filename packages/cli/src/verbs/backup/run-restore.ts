@@ -255,7 +255,8 @@ async function printResult(
   }
   const { added, changed, unchanged } = changes.keys
   const files = changes.files.added + changes.files.changed + changes.files.unchanged
-  if (added + changed + unchanged + files === 0 && !source.isContinued) {
+  const isEmpty = added + changed + unchanged + changes.leftOut.held + files === 0
+  if (isEmpty && isComplete(changes) && !source.isContinued) {
     const what = input.flag('prefix') ? 'no key with this prefix' : 'no keys or files to restore'
     note(`warning: the point has ${what}. cassio backups ADDRESS lists the others, for --at`)
   }
