@@ -40,7 +40,11 @@ export class Site {
   ) {}
 
   /** @param from The site whose bucket it shares. Its clock is behind that site's. */
-  static async start(seed: string | number, options: ClusterOptions, from?: Site): Promise<Site> {
+  static async start(
+    seed: string | number,
+    options: ClusterOptions & { readonly latencyMs?: number },
+    from?: Site,
+  ): Promise<Site> {
     const node = { partitionBits: 10, ...options.node }
     const size = options.datacenters === undefined && { nodes: 1 }
     const cluster = await startCluster({ simulated: true, seed, ...size, ...options, node })
