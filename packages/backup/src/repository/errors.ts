@@ -1,3 +1,4 @@
+import { ArchivedObject } from '@cassiopeia/bucket'
 import { CassioError } from '@cassiopeia/protocol'
 
 const DAMAGE_ADVICE =
@@ -29,9 +30,14 @@ export class WrongKey extends CassioError {
   }
 }
 
+/** Whether an object cannot be read with any key. A backup then has to do without it. */
+export function isOutOfReach(error: unknown): error is CassioError {
+  return isDamage(error) || error instanceof ArchivedObject
+}
+
 /** Whether the error is about one point, so that others may still be read. */
 export function isUnreadable(error: unknown): error is CassioError {
-  return isDamage(error) || error instanceof WrongKey
+  return isOutOfReach(error) || error instanceof WrongKey
 }
 
 /** For `catch`. @throws any other error. */

@@ -1,7 +1,7 @@
 import { formatTime } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { addFiles, Chain, filesOf, type Point } from '../repository/chain'
-import { isDamage, isUnreadable } from '../repository/errors'
+import { isOutOfReach, isUnreadable } from '../repository/errors'
 import type { PointName } from '../repository/names'
 import type { Repository } from '../repository/repository'
 import type { SavedFile } from '../repository/saved-files'
@@ -60,7 +60,7 @@ export class LatestChain {
         }
       } catch (error) {
         if (asked !== undefined && isUnreadable(error)) return asked
-        if (!isDamage(error)) throw error
+        if (!isOutOfReach(error)) throw error
         return { ...base, path: error.message }
       }
     }

@@ -1,5 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
-import { isDamage, isUnreadable } from '../repository/errors'
+import { isOutOfReach, isUnreadable } from '../repository/errors'
 import type { Manifest } from '../repository/manifest'
 import {
   byAge,
@@ -143,7 +143,7 @@ export class LineFinder {
 
   private manifestOf(point: PointName, acceptsOtherKey: boolean): Promise<Manifest | undefined> {
     return this.repository.manifest(point.name).catch((error) => {
-      if (acceptsOtherKey ? isUnreadable(error) : isDamage(error)) return undefined
+      if (acceptsOtherKey ? isUnreadable(error) : isOutOfReach(error)) return undefined
       throw error
     })
   }

@@ -250,3 +250,20 @@ test('retention: later points lack a keyspace: its last chain stays until it is 
   await days(world, 4)
   expect((await daysKept(world))[0]).toBe(8)
 })
+
+test.each([true, false])(
+  'retention: all objects are archived: backups go on, and the old chains expire (full: %s)',
+  async (isFull) => {
+    const world = new World()
+    await days(world, 2)
+    const archived = world.names(/^/)
+    for (const name of archived) world.s3.archived.add(name)
+    const { point, fullBecause } = await world.backUp({ keepMs, isFull })
+    expect(fullBecause).toMatch(isFull ? /asked/ : /InvalidObjectState/)
+    expect(point.line).toBe(world.cluster.id)
+    await world.run(() => world.expectRestores(point))
+    await days(world, 5)
+    expect(world.names(/^/).filter((name) => archived.includes(name))).toEqual([])
+    await world.expectAllRestore()
+  },
+)
