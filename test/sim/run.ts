@@ -86,6 +86,9 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
   } finally {
     stopListening()
   }
+  for (const { name, disk } of simulation.processes) {
+    if (disk.firstRefusal !== undefined) world.incident('windows', `${name}: ${disk.firstRefusal}`)
+  }
   peaks.push(...world.lives.gauges.peaks)
   const buggified = Object.fromEntries(simulation.buggify.fired)
   return {

@@ -1,4 +1,4 @@
-import type { Ports } from '@cassiopeia/env'
+import { KeyedRandom, type Ports } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { SiteOperator } from './datacenters/site-operator'
 import { type FaultAction, nodeName, type PlannedFault } from './faults'
@@ -12,6 +12,8 @@ import type { Plan } from './plan'
 /** Other faults may set a clock back further, and none shows a time before 1970. */
 const DAY_MS = 24 * 3_600_000
 const PREPARE_LIMIT_MS = 60_000
+/** The share of runs whose disks follow Windows' rules for open files. */
+const WINDOWS_SHARE = 0.5
 
 /** The cluster of one run, and everything that befalls it. */
 export class World {
@@ -40,6 +42,9 @@ export class World {
 
   static async start(plan: Plan, history: History): Promise<World> {
     const cluster = await startFounders(plan)
+    // The choice has a random stream of its own, so it changes nothing else in the run.
+    const followsWindows = new KeyedRandom(plan.seed, 'windows').chance(WINDOWS_SHARE)
+    for (const { disk } of cluster.simulation.processes) disk.followsWindows = followsWindows
     const world = new World(plan, history, cluster)
     if (world.operator instanceof SiteOperator) {
       await cluster.run(world.operator.prepare(), PREPARE_LIMIT_MS)

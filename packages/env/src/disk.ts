@@ -27,7 +27,8 @@ export interface Disk {
   makeDirectory(path: string): Promise<void>
   /**
    * Atomically replaces `to` by `from`. This is durable only after `syncDirectory` of the folder.
-   * If both names belong to the same file, nothing happens and both stay.
+   * If both names belong to the same file, nothing happens and both stay. Close `to` first: Windows
+   * cannot replace a file that is open.
    */
   rename(from: string, to: string): Promise<void>
   /**
@@ -37,7 +38,7 @@ export interface Disk {
    */
   link(from: string, to: string): Promise<void>
   /**
-   * Removes a file.
+   * Removes a file. On Windows its name may stay taken until the file is closed.
    * @throws ENOENT
    */
   unlink(path: string): Promise<void>

@@ -10,6 +10,7 @@ const descriptions: Readonly<Record<string, string>> = {
   ENOENT: 'no such file or directory',
   ENOSPC: 'no space left on device',
   ENOTDIR: 'not a directory',
+  EPERM: 'operation not permitted',
   ETIMEDOUT: 'operation timed out',
 }
 

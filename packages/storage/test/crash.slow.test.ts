@@ -19,6 +19,7 @@ const CALLS_MORE = 20
 
 function newRun(seed: number): { sim: Simulation; node: SimProcess; run: CrashWorkload } {
   const { sim, node } = simulate(seed)
+  node.disk.followsWindows = seed % 2 === 1
   return { sim, node, run: new CrashWorkload(sim, node) }
 }
 

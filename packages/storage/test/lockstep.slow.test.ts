@@ -161,7 +161,9 @@ describe('store: lockstep', () => {
     byTier(2, 25),
     async (seed) => {
       const { sim, node } = simulate(seed)
+      node.disk.followsWindows = seed % 2 === 1
       await sim.run(() => lockstep(new KeyedRandom(seed, 'lockstep'), 300, [simulated(sim, node)]))
+      expect(node.disk.firstRefusal).toBeUndefined()
     },
   )
 
@@ -222,6 +224,7 @@ class CrashRun {
 
   constructor(seed: number) {
     const { sim, node } = simulate(seed)
+    node.disk.followsWindows = seed % 2 === 1
     this.sim = sim
     this.node = node
     this.random = new KeyedRandom(seed, 'crashes')

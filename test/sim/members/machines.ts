@@ -98,6 +98,7 @@ export class Machines {
     const { machines, contactPoints } = this.inside
     const index = machines.length
     const machine = this.inside.newMachine(index)
+    machine.disk.followsWindows = machines[0]!.disk.followsWindows
     machines.push(machine)
     contactPoints.push(`${machine.host}:9000`)
     this.seeds.set(index, seeds)

@@ -53,7 +53,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
               rewrite(...args: unknown[]): Promise<void>
             }
             await rewrite.apply(this, args)
-            return (args[2] as number) + BATCH_HEADER_BYTES
+            return (args[1] as number) + BATCH_HEADER_BYTES
           },
       ),
   },
@@ -329,12 +329,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     name: 'what was read from a torn log is served before it has been written anew',
     suites: storageTests('crash'),
     tests: 'fsync failed, restarted',
-    plant: () =>
-      replace(
-        LogReplay,
-        'rewrite',
-        () => (_segment: unknown, _file: unknown, _bytes: number) => Promise.resolve(),
-      ),
+    plant: () => replace(LogReplay, 'rewrite', () => () => Promise.resolve()),
   },
 ]
 

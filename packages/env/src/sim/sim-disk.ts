@@ -4,6 +4,7 @@ import { ThreadShare } from '../thread-share'
 import type { DiskFault } from './disk-faults'
 import type { Incarnation } from './incarnation'
 import { hashBytes, hashText, type KeyedRandom } from './keyed-random'
+import { OpenNames } from './open-names'
 import type { Scheduler } from './scheduler'
 import type { SimFileSystem } from './sim-file-system'
 import type { SimInode } from './sim-inode'
@@ -42,22 +43,26 @@ export class SimDisk implements Disk {
   private readonly underway = new Set<Abandon>()
   private readonly locks = new Set<string>()
   private readonly threads = new ThreadShare(() => THREADS)
+  private readonly names: OpenNames
 
   constructor(
     private readonly scheduler: Scheduler,
     private readonly incarnation: Incarnation,
     private readonly files: SimFileSystem,
     private readonly random: KeyedRandom,
-  ) {}
+  ) {
+    this.names = new OpenNames(files)
+  }
 
   open(path: string, mode: 'read' | 'append' | 'create'): Promise<DiskFile> {
     return this.perform({
       kind: 'open',
       subject: path,
       apply: () => {
+        this.names.checkName(path, 'open')
         const makes = mode === 'create' || (mode === 'append' && !this.files.has(path))
         const inode = makes ? this.files.create(path, 'open') : this.files.find(path, 'open')
-        return new SimDiskFile(this, this.files, inode, path)
+        return new SimDiskFile(this, this.files, this.names, inode, path)
       },
     })
   }
@@ -66,19 +71,29 @@ export class SimDisk implements Disk {
     return this.performSync({
       kind: 'open',
       subject: path,
-      apply: () => new SimDiskFile(this, this.files, this.files.find(path, 'open'), path),
+      apply: () => {
+        this.names.checkName(path, 'open')
+        return new SimDiskFile(this, this.files, this.names, this.files.find(path, 'open'), path)
+      },
     })
   }
 
   readFile(path: string): Promise<Buffer> {
-    return this.perform({ kind: 'read', subject: path, apply: () => this.files.peek(path) })
+    return this.perform({
+      kind: 'read',
+      subject: path,
+      apply: () => {
+        this.names.checkName(path, 'open')
+        return this.files.peek(path)
+      },
+    })
   }
 
   list(directory: string): Promise<string[]> {
     return this.perform({
       kind: 'scandir',
       subject: directory,
-      apply: () => this.files.list(directory),
+      apply: () => this.names.withDeleted(directory, this.files.list(directory)),
     })
   }
 
@@ -95,7 +110,11 @@ export class SimDisk implements Disk {
       kind: 'rename',
       subject: from,
       detail: hashText(to),
-      apply: () => this.files.rename(from, to),
+      apply: () => {
+        this.names.checkName(from, 'rename')
+        this.names.checkReplaceable(to)
+        this.files.rename(from, to)
+      },
     })
   }
 
@@ -104,12 +123,22 @@ export class SimDisk implements Disk {
       kind: 'link',
       subject: from,
       detail: hashText(to),
-      apply: () => this.files.link(from, to),
+      apply: () => {
+        for (const path of [from, to]) this.names.checkName(path, 'link')
+        this.files.link(from, to)
+      },
     })
   }
 
   unlink(path: string): Promise<void> {
-    return this.perform({ kind: 'unlink', subject: path, apply: () => this.files.unlink(path) })
+    return this.perform({
+      kind: 'unlink',
+      subject: path,
+      apply: () => {
+        this.names.deleting(path)
+        this.files.unlink(path)
+      },
+    })
   }
 
   syncDirectory(directory: string): Promise<void> {
@@ -247,10 +276,12 @@ class SimDiskFile implements DiskFile {
   constructor(
     private readonly disk: SimDisk,
     private readonly files: SimFileSystem,
+    private readonly names: OpenNames,
     private readonly inode: SimInode,
     private readonly path: string,
   ) {
     this.end = inode.length
+    names.opened(inode)
   }
 
   size(): Promise<number> {
@@ -344,7 +375,9 @@ class SimDiskFile implements DiskFile {
   close(): Promise<void> {
     if (this.closed) return Promise.resolve()
     this.closed = true
-    return this.disk.perform({ kind: 'close', subject: this.path, apply: () => {} })
+    // A descriptor is released even if `close` reports an error.
+    const release = () => this.names.closed(this.inode)
+    return this.disk.perform({ kind: 'close', subject: this.path, apply: release, fail: release })
   }
 
   private perform<T>(operation: Omit<Operation<T>, 'subject'>): Promise<T> {

@@ -60,6 +60,10 @@ export class SimFileSystem {
    * How many disk calls were made, over all restarts. The next one has the number `ioCalls` + 1.
    */
   ioCalls = 0
+  /** Whether calls fail where Windows would refuse them because a file is open. */
+  followsWindows = false
+  /** Describes the first such call, whose error the program may have caught. */
+  firstRefusal: string | undefined
   readonly faults: DiskFaults
   private readonly directories = new Map<string, Directory>([['/', new Directory()]])
   private sequence = 0

@@ -209,9 +209,9 @@ export class LogReplay {
   }
 
   /** Replays the last segment. Its end may be torn, and may never have reached the disk. */
-  private replayLast(segment: FoundSegment): Promise<SealedSegment> {
-    return this.withFile(segment.path, async (file) => {
-      const { path, number } = segment
+  private async replayLast(segment: FoundSegment): Promise<SealedSegment> {
+    const { path, number } = segment
+    const { durableBytes, isSealed } = await this.withFile(path, async (file) => {
       const reader = new SegmentReader(file, segment.bytes, segment.seed)
       const { validBytes, closed, fault } = await this.replayBatches(segment, reader)
       const isTorn = fault !== undefined && !(await reader.isBlank(validBytes))
@@ -229,10 +229,10 @@ export class LogReplay {
       // The bytes before the empty batch were durable when it was written. The empty batch itself
       // may not be durable.
       const durableBytes = closed ? validBytes - BATCH_HEADER_BYTES : validBytes
-      if (closed && !isTorn) return { number, durableBytes, fileBytes: segment.bytes }
-      const fileBytes = await this.replace(segment, file, durableBytes)
-      return { number, durableBytes, fileBytes }
+      return { durableBytes, isSealed: closed && !isTorn }
     })
+    const fileBytes = isSealed ? segment.bytes : await this.replace(segment, durableBytes)
+    return { number, durableBytes, fileBytes }
   }
 
   private async replayBatches(segment: FoundSegment, reader: SegmentReader): Promise<SegmentEnd> {
@@ -276,15 +276,11 @@ export class LogReplay {
    * enough, the file stays and is synced. In that case cells may still be lost in a power cut, if a
    * sync of the previous process had failed.
    */
-  private async replace(
-    segment: FoundSegment,
-    file: DiskFile,
-    validBytes: number,
-  ): Promise<number> {
+  private async replace(segment: FoundSegment, validBytes: number): Promise<number> {
     const { disk, logger } = this.ports
     const { path } = segment
     const isReplaced = () =>
-      this.rewrite(segment, file, validBytes).then(
+      this.rewrite(segment, validBytes).then(
         () => true,
         async (error: unknown) => {
           if (!isDiskFull(error)) throw error
@@ -312,10 +308,20 @@ export class LogReplay {
    * enough: the system's cache may have marked its pages clean after a sync that failed under the
    * previous process. Only newly written bytes are sure to reach the disk.
    */
-  private async rewrite(segment: FoundSegment, file: DiskFile, validBytes: number): Promise<void> {
+  private async rewrite(segment: FoundSegment, validBytes: number): Promise<void> {
     const { disk } = this.ports
-    const aside = segment.path + ASIDE_SUFFIX
-    const copy = await disk.open(aside, 'create')
+    // The segment is closed before the rename, because Windows cannot replace a file that is open.
+    await this.withFile(segment.path, (file) => this.copyAside(segment, file, validBytes))
+    await disk.rename(segment.path + ASIDE_SUFFIX, segment.path)
+    await syncDirectory(disk, this.directory)
+  }
+
+  private async copyAside(
+    segment: FoundSegment,
+    file: DiskFile,
+    validBytes: number,
+  ): Promise<void> {
+    const copy = await this.ports.disk.open(segment.path + ASIDE_SUFFIX, 'create')
     try {
       const block = Buffer.allocUnsafe(Math.min(COPY_BYTES, validBytes))
       for (let at = 0; at < validBytes; ) {
@@ -332,8 +338,6 @@ export class LogReplay {
     } finally {
       await copy.close()
     }
-    await disk.rename(aside, segment.path)
-    await syncDirectory(disk, this.directory)
   }
 
   private async withFile<Result>(

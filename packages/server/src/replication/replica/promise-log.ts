@@ -57,7 +57,7 @@ export class PromiseLog {
     private readonly promises: Promises,
     /** Whether promises must survive a power cut. */
     private readonly isSynced: boolean,
-    /** undefined if the disk was too full for a new file. The old file still has all promises. */
+    /** undefined if a new file could not be written. The old file still has all promises. */
     private file: DiskFile | undefined,
     private bytes: number,
     private isUpgraded: boolean,
@@ -154,8 +154,10 @@ export class PromiseLog {
     if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
     if (this.bytes > this.bytesMax) {
       const before = this.file
-      Object.assign(this, await begin(this.disk, this.path, this.promises, this.isUpgraded))
+      // Windows cannot replace a file that is open. After a failure, the next call begins again.
+      this.file = undefined
       await before?.close()
+      Object.assign(this, await begin(this.disk, this.path, this.promises, this.isUpgraded))
       if (this.isSynced) await this.preallocate(this.file!)
     }
     const { file } = this

@@ -30,3 +30,19 @@ test('promise log: the event loop writes, and a write breaks off: later promises
   expect(inlineWrite).toHaveBeenCalledTimes(3)
   expect([...found.all()].map(({ key }) => key.toString()).sort()).toEqual(['first', 'last'])
 })
+
+test('promise log: on Windows, the file is written anew: promises are kept', async () => {
+  const simulation = new Simulation({ seed: 1 })
+  const machine = simulation.process('node')
+  machine.disk.followsWindows = true
+  const { disk } = machine.ports
+  const found = new Promises()
+  await simulation.run(async () => {
+    // The first promise replaces the file, to set a flag in its header.
+    const log = await PromiseLog.open(disk, '/promises', new Promises(), true)
+    await log.keep(promiseAbout('first'))
+    await log.close()
+    await PromiseLog.open(disk, '/promises', found, true)
+  })
+  expect([...found.all()].map(({ key }) => key.toString())).toEqual(['first'])
+})
