@@ -6,6 +6,7 @@ import { parseAddress } from '@cassiopeia/protocol'
 import { Redis } from 'ioredis'
 import { Cluster, cassio, startCassio } from '../integration/processes'
 import { Cleanup, LOCAL_HOST, NODE_DEADLINE_FLAGS, until } from '../integration/world'
+import { IS_WINDOWS } from '../needs'
 
 const cleanup = new Cleanup()
 let cluster: Cluster
@@ -134,7 +135,8 @@ test("smoke: an agent: registers a service, and lists it by Consul's API", async
   const first = async () => ((await (await fetch(services)).json()) as object[])[0]
   expect(await until('db is listed', first)).toMatchObject({ Node: 'h1', ServicePort: 5432 })
   agent.signal('SIGTERM')
-  expect(await agent.exited).toMatchObject({ code: 0 })
+  // Windows has no signal that a program can handle.
+  expect(await agent.exited).toMatchObject(IS_WINDOWS ? { signal: 'SIGTERM' } : { code: 0 })
 })
 
 test('smoke: kill -9 of one node, then of all: no acknowledged write is lost', async () => {

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { testIf, testOnUnix } from '../../../test/needs'
 import { ExitCode } from '../src/process/exit-codes'
 
 const cassio = join(__dirname, '..', 'bin', 'cassio.js')
@@ -14,8 +15,7 @@ function inShell(line: string) {
   return { status, stderr }
 }
 
-const hasFull = existsSync('/dev/full')
-const isUnix = process.platform !== 'win32'
+const hasFull = process.platform === 'linux' && existsSync('/dev/full')
 
 describe('standard output of the built command', () => {
   let directory: string
@@ -24,13 +24,13 @@ describe('standard output of the built command', () => {
   })
   afterEach(() => rmSync(directory, { recursive: true }))
 
-  ;(hasFull ? test : test.skip)('a full disk: is an error with its exit code', () => {
+  testIf(hasFull, '/dev/full')('a full disk: is an error with its exit code', () => {
     const { status, stderr } = inShell('cassio --help >/dev/full')
     expect(status).toBe(ExitCode.error)
     expect(stderr).toContain('standard output cannot be written: ENOSPC')
   })
 
-  ;(isUnix ? test : test.skip)('space for only half of the output: is an error, too', () => {
+  testOnUnix('ulimit')('space for only half of the output: is an error, too', () => {
     const file = join(directory, 'out')
     const { status, stderr } = inShell(`ulimit -f 1; cassio --help >"${file}"`)
     expect(statSync(file).size).toBeLessThanOrEqual(1024)

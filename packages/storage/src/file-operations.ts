@@ -38,11 +38,3 @@ export async function removeIfThere(disk: Disk, path: string): Promise<void> {
     if (systemCode(error) !== 'ENOENT') throw error
   }
 }
-
-/** The directory that holds `path`. */
-export function parentOf(path: string): string {
-  const trimmed = path.replace(/\/+$/, '')
-  const slash = trimmed.lastIndexOf('/')
-  if (slash < 0) return '.'
-  return slash === 0 ? '/' : trimmed.slice(0, slash)
-}

@@ -16,7 +16,7 @@
  * - `record-file` stores small records, such as a node's identity.
  */
 
-export { isDiskFull } from '@cassiopeia/env'
+export { isDiskFull, parentOf } from '@cassiopeia/env'
 export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
 export { type BatchCheck, type BatchFraming, BatchReader } from './batch-reader'
 export { PURGE_SLOTS, PurgeTimes } from './delete-log/purge-times'
@@ -49,7 +49,7 @@ export { hasLeaf } from './digest/page-builder'
 export type { StorePorts } from './engine/engine-parts'
 export type { RangePage, RangeSink, ShortRange } from './engine/range/short-range'
 export type { ScanRange } from './engine/scan/scan-span'
-export { parentOf, removeIfThere, syncDirectory, syncFile } from './file-operations'
+export { removeIfThere, syncDirectory, syncFile } from './file-operations'
 export { InlineWrites } from './inline-writes'
 export type { TableDamage, VerifyResult } from './jobs/job'
 export * from './key-value/key-value-store'

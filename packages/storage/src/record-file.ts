@@ -1,6 +1,6 @@
-import { type Disk, isDiskFull, systemCode } from '@cassiopeia/env'
+import { type Disk, isDiskFull, parentOf, systemCode } from '@cassiopeia/env'
 import { CassioError, crc32 } from '@cassiopeia/protocol'
-import { parentOf, removeIfThere, syncDirectory, syncFile } from './file-operations'
+import { removeIfThere, syncDirectory, syncFile } from './file-operations'
 
 /**
  * A record file holds one small payload, which is only replaced as a whole: a node's identity, its

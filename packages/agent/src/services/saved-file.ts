@@ -1,4 +1,4 @@
-import type { Disk, Logger } from '@cassiopeia/env'
+import { type Disk, type Logger, parentOf } from '@cassiopeia/env'
 
 export interface SavedFilePorts {
   readonly disk: Disk
@@ -48,6 +48,6 @@ export class SavedFile {
       await file.close()
     }
     await disk.rename(`${path}.new`, path)
-    await disk.syncDirectory(path.slice(0, path.lastIndexOf('/')) || '/')
+    await disk.syncDirectory(parentOf(path))
   }
 }

@@ -12,10 +12,10 @@ import {
   readKeyFile,
   readPemFile,
   secretAuthorities,
+  shellWord,
   TcpNetwork,
 } from '@cassiopeia/env'
 import { isUserName, parseAddress, ROOT_USER } from '@cassiopeia/protocol'
-import { shellWord } from '../output/shell-word'
 import { ExitCode } from '../process/exit-codes'
 import { type Io, say, write } from '../process/io'
 import { findCluster } from './connect'

@@ -1,5 +1,5 @@
 import { type Stats, statSync } from 'node:fs'
-import { type LogFields, type Logger, nodePortsWithHttp } from '@cassiopeia/env'
+import { type LogFields, type Logger, nodePortsWithHttp, onStopRequest } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import {
   NODE_OPTION_TABLE,
@@ -213,6 +213,7 @@ function stopRequested(logger: Logger): Promise<void> {
       resolve()
     }
     onStopSignal(['SIGINT', 'SIGTERM'], stop)
+    onStopRequest(() => stop('cassio cluster stop'))
     if (process.send === undefined) return
     let stays = false
     process.on('message', (message) => {

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { shellWord } from '../output/shell-word'
+import { shellWord } from '@cassiopeia/env'
 import { ExitCode } from '../process/exit-codes'
 import type { Notices } from '../shell/notices'
 import { renderDeath } from './launcher'

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { shellWord } from '../output/shell-word'
+import { shellWord } from '@cassiopeia/env'
 import { addressOf } from './ports'
 import { type ClusterState, caPath, readState } from './state-file'
 import { isNodeRunning } from './stop-processes'

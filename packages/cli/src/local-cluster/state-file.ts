@@ -3,16 +3,15 @@ import {
   ftruncateSync,
   openSync,
   readFileSync,
-  renameSync,
   rmSync,
   statSync,
   writeFileSync,
   writeSync,
 } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { isDiskFull, makePrivateDirectory, PRIVATE_FILE } from '@cassiopeia/env'
+import type { ProcessIdentity } from '@cassiopeia/env'
+import { isDiskFull, makePrivateDirectory, PRIVATE_FILE, renameFileSync } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import type { ProcessIdentity } from './process-identity'
 
 /** `stat` counts a file's size on disk in blocks of this size. */
 const BLOCK_BYTES = 512
@@ -116,7 +115,7 @@ export function writeState(directory: string, state: ClusterState): void {
   const bytes = Buffer.from(`${JSON.stringify(ours, null, 2)}\n`)
   try {
     writeFileSync(draftPath, bytes, { mode: PRIVATE_FILE })
-    renameSync(draftPath, path)
+    renameFileSync(draftPath, path)
   } catch (error) {
     rmSync(draftPath, { force: true })
     if (!isDiskFull(error) || !overwrite(path, bytes)) throw error

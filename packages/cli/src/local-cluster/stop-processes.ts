@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
+import { askToStop, isRunning, killProcess, type ProcessIdentity } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { isRunning, type ProcessIdentity } from './process-identity'
 import { type NodeState, readState, withoutProcesses, writeState } from './state-file'
 
 /** How long a node may take to close cleanly before it is killed. */
@@ -20,36 +20,29 @@ export async function stopProcesses(
   warn: (stubborn: readonly ProcessIdentity[]) => void,
   graceMs = STOP_GRACE_MS,
 ): Promise<readonly ProcessIdentity[]> {
-  signalAll(identities, 'SIGTERM')
-  const stubborn = await waitForEnd(identities, graceMs)
+  const asked = new Set<ProcessIdentity>()
+  const stubborn = await waitForEnd(identities, graceMs, (identity) => {
+    if (!asked.has(identity) && askToStop(identity)) asked.add(identity)
+  })
   if (stubborn.length === 0) return []
   warn(stubborn)
-  signalAll(stubborn, 'SIGKILL')
+  for (const identity of stubborn) killProcess(identity)
   return waitForEnd(stubborn, KILL_GRACE_MS)
 }
 
-function signalAll(identities: readonly ProcessIdentity[], signal: NodeJS.Signals): void {
-  for (const identity of identities) {
-    // Checked again right before the signal, as the pid may belong to another process by now.
-    if (!isRunning(identity)) continue
-    try {
-      process.kill(identity.pid, signal)
-    } catch (error) {
-      // The process ended in between.
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
-    }
-  }
-}
-
+/** @param beforePause Called before each pause, for each process that still runs. */
 async function waitForEnd(
   identities: readonly ProcessIdentity[],
   limitMs: number,
+  beforePause: (identity: ProcessIdentity) => void = () => {},
 ): Promise<readonly ProcessIdentity[]> {
   const deadlineMs = performance.now() + limitMs
   let left = identities.filter(isRunning)
-  while (left.length > 0 && performance.now() < deadlineMs) {
+  while (left.length > 0) {
+    for (const identity of left) beforePause(identity)
     await pause(POLL_EVERY_MS)
     left = left.filter(isRunning)
+    if (performance.now() >= deadlineMs) break
   }
   return left
 }

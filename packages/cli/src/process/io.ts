@@ -2,10 +2,9 @@ import { once } from 'node:events'
 import { closeSync, fstatSync, writeFileSync } from 'node:fs'
 import { type Readable, Writable } from 'node:stream'
 import { isatty } from 'node:tty'
-import { isOneFile } from '@cassiopeia/env'
+import { isOneFile, shellWord } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { asTyped, typedAs } from '../output/as-typed'
-import { shellWord } from '../output/shell-word'
 import { type Style, styleFor } from '../output/style'
 
 /** The standard streams and the environment: those of the process in `main`, others in tests. */

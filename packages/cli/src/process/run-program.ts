@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import type { Readable } from 'node:stream'
-import { type KillOptions, ProgramStopper } from './program-stopper'
+import { HAS_PROCESS_GROUPS, type KillOptions, ProgramStopper } from '@cassiopeia/env'
 import { exitCodeOf, StoppedBySignal } from './signals'
 
 export interface ProgramOptions extends KillOptions {
@@ -18,7 +18,7 @@ export async function runProgram(commandLine: string, options: ProgramOptions): 
   const { environment, stop } = options
   // On a terminal the program must stay in this process group. Only then can it read from the
   // terminal, and Ctrl-C reaches both.
-  const hasOwnGroup = process.stdin.isTTY !== true && process.platform !== 'win32'
+  const hasOwnGroup = process.stdin.isTTY !== true && HAS_PROCESS_GROUPS
   const child = spawn(commandLine, {
     shell: true,
     detached: hasOwnGroup,

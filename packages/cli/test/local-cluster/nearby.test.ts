@@ -1,21 +1,26 @@
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { startIdentified } from '@cassiopeia/env'
 import { readConnectFlags } from '../../src/commands/connect'
 import { findNearbyCluster } from '../../src/local-cluster/nearby'
-import { identityOf } from '../../src/local-cluster/process-identity'
 import { writeState } from '../../src/local-cluster/state-file'
 
 describe('nearby cluster', () => {
   let directory: string
+  let running: Awaited<ReturnType<typeof startIdentified>>
+  beforeAll(async () => {
+    running = await startIdentified(process.execPath, ['-e', 'process.stdin.resume()'], {})
+  })
+  afterAll(() => void running.child.kill())
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), 'cassio-nearby-'))
   })
   afterEach(() => rmSync(directory, { recursive: true }))
 
-  /** Node `port` runs, in that this process does; the next one does not. */
+  /** Node `port` runs, in that a process does; the next one does not. */
   function record(folder: string, port: number, isRunning = true): void {
-    const process_ = isRunning ? identityOf(process.pid) : null
+    const process_ = isRunning ? running.identity : null
     const nodes = [
       { port, process: process_ },
       { port: port + 1, process: null },

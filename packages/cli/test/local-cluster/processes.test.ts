@@ -1,24 +1,32 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { isRunning, startIdentified } from '@cassiopeia/env'
+import { IS_WINDOWS, testIf } from '../../../../test/needs'
+import { newStopPipe } from '../../../env/src/node/stop-pipe'
 import { logTail } from '../../src/local-cluster/log-tail'
-import { identityOf, isRunning, startedAs } from '../../src/local-cluster/process-identity'
 import { readState, writeState } from '../../src/local-cluster/state-file'
 import { isNodeRunning, stopCluster, stopProcesses } from '../../src/local-cluster/stop-processes'
+
+const STOP_PIPE = join(__dirname, '../../../env/dist/node/stop-pipe.js')
+/** What a node does when it is asked to stop. */
+const OBEYS = `
+  const stop = () => process.exit(7)
+  process.on('SIGTERM', stop)
+  require(${JSON.stringify(STOP_PIPE)}).onStopRequest(stop)`
 
 const children: ChildProcess[] = []
 
 /** A process that runs `code`, then says that it does, then waits. */
-function start(code: string): Promise<ChildProcess> {
+async function start(code = OBEYS) {
   const program = `${code}; setInterval(() => {}, 1000); process.stdout.write('up')`
-  const child = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const { child, identity } = await startIdentified(process.execPath, ['-e', program], {})
   children.push(child)
-  return new Promise((resolve) => child.stdout!.once('data', () => resolve(child)))
-}
-
-function ended(child: ChildProcess): Promise<void> {
-  return new Promise((resolve) => child.once('exit', () => resolve()))
+  const exited = once(child, 'exit')
+  await once(child.stdout!, 'data')
+  return { child, identity, exited }
 }
 
 afterEach(() => {
@@ -26,37 +34,55 @@ afterEach(() => {
 })
 
 describe('processes: identity', () => {
-  test('this process: is running, but not under another identity', () => {
-    const identity = identityOf(process.pid)
-    expect(isRunning(identity)).toBe(true)
-    expect(isRunning({ pid: process.pid, startedAs: 'boot:1' })).toBe(
-      startedAs(process.pid) === undefined,
-    )
-    expect(isRunning({ pid: process.pid, startedAs: null })).toBe(true)
-  })
-
   test('a process that has ended: does not run', async () => {
-    const child = await start('')
-    const identity = identityOf(child.pid!)
+    const { child, identity, exited } = await start()
     expect(isRunning(identity)).toBe(true)
-    const end = ended(child)
     child.kill('SIGKILL')
-    await end
+    await exited
     expect(isRunning(identity)).toBe(false)
   })
+
+  test('only the pid is known: that is enough, except on Windows', () => {
+    expect(isRunning({ pid: process.pid, startedAs: null })).toBe(!IS_WINDOWS)
+  })
+
+  const hasPs = !IS_WINDOWS && spawnSync('ps', ['-p', String(process.pid)]).status === 0
+  testIf(hasPs, 'ps')(
+    'on macOS, the time zone changes: a process is still recognized',
+    async () => {
+      const { platform, env } = process
+      Object.defineProperty(process, 'platform', { value: 'darwin' })
+      try {
+        process.env = { ...env, TZ: 'CET-1' }
+        const { identity } = await start()
+        const options = { encoding: 'utf8', env: process.env } as const
+        const local = spawnSync('ps', ['-o', 'lstart=', '-p', String(identity.pid)], options).stdout
+        // Earlier releases have stored this form.
+        expect(isRunning({ ...identity, startedAs: local.trim() })).toBe(true)
+        process.env.TZ = 'EST5'
+        expect(isRunning(identity)).toBe(true)
+        expect(isRunning({ ...identity, startedAs: 'UTC Thu Jan  1 00:00:00 1970' })).toBe(false)
+      } finally {
+        process.env = env
+        Object.defineProperty(process, 'platform', { value: platform })
+      }
+    },
+  )
 })
 
 describe('processes: stopping', () => {
   test('processes that exit by themselves: are not killed', async () => {
-    const identities = [await start(''), await start('')].map(({ pid }) => identityOf(pid!))
+    const started = await Promise.all([start(), start()])
+    const identities = started.map(({ identity }) => identity)
     const warn = jest.fn()
     expect(await stopProcesses(identities, warn)).toEqual([])
     expect(identities.some(isRunning)).toBe(false)
+    for (const { exited } of started) expect(await exited).toEqual([7, null])
     expect(warn).not.toHaveBeenCalled()
   })
 
   test('a process that does not exit: is killed after the grace period, with a warning', async () => {
-    const identity = identityOf((await start("process.on('SIGTERM', () => {})")).pid!)
+    const { identity } = await start("process.on('SIGTERM', () => {})")
     const warn = jest.fn()
     expect(await stopProcesses([identity], warn, 1)).toEqual([])
     expect(isRunning(identity)).toBe(false)
@@ -64,16 +90,15 @@ describe('processes: stopping', () => {
   })
 
   test('a reused pid: is left alone', async () => {
-    const child = await start('')
-    if (startedAs(child.pid!) === undefined) return
-    const stranger = { pid: child.pid!, startedAs: 'another boot:1' }
-    expect(await stopProcesses([stranger], jest.fn())).toEqual([])
-    expect(isRunning(identityOf(child.pid!))).toBe(true)
+    const { identity } = await start()
+    const startedAs = IS_WINDOWS ? newStopPipe() : 'another boot:1'
+    expect(await stopProcesses([{ pid: identity.pid, startedAs }], jest.fn())).toEqual([])
+    expect(isRunning(identity)).toBe(true)
   })
 
   test('a cluster: its processes end, and its state file no longer lists them', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'cassio-stop-'))
-    const process = identityOf((await start('')).pid!)
+    const { identity: process } = await start()
     const nodes = [
       { port: 9000, process },
       { port: 9001, process: null },

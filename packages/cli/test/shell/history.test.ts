@@ -1,6 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import os, { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { IS_WINDOWS, testOnUnix } from '../../../../test/needs'
 import { History, historyPath } from '../../src/shell/history'
 
 describe('history: a file of lines', () => {
@@ -17,7 +18,7 @@ describe('history: a file of lines', () => {
     history.add('  ')
     history.add('get b')
     expect(new History(path).load()).toEqual(['get b', 'get a'])
-    expect(statSync(path).mode & 0o777).toBe(0o600)
+    if (!IS_WINDOWS) expect(statSync(path).mode & 0o777).toBe(0o600)
   })
 
   test('two shells: do not overwrite each other', () => {
@@ -29,7 +30,7 @@ describe('history: a file of lines', () => {
     expect(two.load()).toEqual(['c', 'b', 'a'])
   })
 
-  test('a file that others can read: is made private', () => {
+  testOnUnix('file modes')('a file that others can read: is made private', () => {
     const path = join(directory, 'history')
     writeFileSync(path, 'get a\n', { mode: 0o644 })
     new History(path).load()

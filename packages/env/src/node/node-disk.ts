@@ -23,6 +23,7 @@ import { type Logger, silentLogger } from '../logger'
 import { systemError } from '../system-error'
 import { noteFileRead } from './compile-when-busy'
 import { FreeSpace } from './free-space'
+import { renameFile, unlinkFile } from './held-files'
 import { acquireLockFile } from './lock-file'
 import { makePrivateDirectory, PRIVATE_FILE } from './private-files'
 import { readInPool } from './thread-pool'
@@ -38,7 +39,13 @@ const fs = {
   fdatasync: promisify(fdatasync),
   ftruncate: promisify(ftruncate),
   read: promisify(read),
-  writev: promisify(writev),
+  // `promisify(writev)` gives an object in Node.js, but a number in Deno.
+  writev: (descriptor: number, buffers: readonly Buffer[], position: number) =>
+    new Promise<number>((resolve, reject) => {
+      writev(descriptor, buffers, position, (error, bytes) =>
+        error ? reject(error) : resolve(bytes),
+      )
+    }),
 }
 
 // 'append' does not use O_APPEND. The position is tracked here, so that the next write follows a
@@ -123,7 +130,7 @@ export class NodeDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return promises.rename(from, to)
+    return renameFile(from, to)
   }
 
   link(from: string, to: string): Promise<void> {
@@ -131,7 +138,7 @@ export class NodeDisk implements Disk {
   }
 
   unlink(path: string): Promise<void> {
-    return promises.unlink(path)
+    return unlinkFile(path)
   }
 
   removeDirectory(path: string): Promise<void> {
@@ -190,7 +197,7 @@ class NodeDiskFile implements DiskFile {
     return this.perform('write', async () => {
       let rest = buffers.filter((buffer) => buffer.length > 0)
       while (rest.length > 0) {
-        const { bytesWritten } = await fs.writev(this.descriptor, rest, this.position)
+        const bytesWritten = await fs.writev(this.descriptor, rest, this.position)
         // If a regular file accepts no bytes without an error, this loop would never end.
         if (bytesWritten === 0) throw systemError('EIO', 'write', this.path)
         this.position += bytesWritten
@@ -216,7 +223,7 @@ class NodeDiskFile implements DiskFile {
       // the journal.
       const { size } = await fs.fstat(this.descriptor)
       for (let at = size; at < length; ) {
-        const { bytesWritten } = await fs.writev(this.descriptor, zeros(length - at), at)
+        const bytesWritten = await fs.writev(this.descriptor, zeros(length - at), at)
         if (bytesWritten === 0) throw systemError('EIO', 'write', this.path)
         at += bytesWritten
       }

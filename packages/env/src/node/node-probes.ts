@@ -3,6 +3,7 @@ import type { Readable, Writable } from 'node:stream'
 import type { Datagrams, HostNames, ProbeRequest, ProbeResult, Probes, RunOptions } from '../probes'
 import { within } from '../sleep'
 import { NodeTimers } from './node-timers'
+import { HAS_PROCESS_GROUPS, killWindowsTree } from './process-tree'
 
 // The modules of Node.js are loaded when first needed, since most processes use none of this.
 
@@ -99,15 +100,14 @@ async function run(
 ): Promise<ProbeResult> {
   const { spawn } = require('node:child_process') as typeof import('node:child_process')
   const { constants } = require('node:os') as typeof import('node:os')
-  const hasGroup = process.platform !== 'win32'
-  const relay = leavesChildren && hasGroup ? await startRelay() : undefined
+  const relay = leavesChildren && HAS_PROCESS_GROUPS ? await startRelay() : undefined
   const sink = relay?.stdin ?? 'pipe'
   const streams = relay === undefined ? [] : [relay.stdout]
   try {
     signal.throwIfAborted()
     const child = spawn(commandLine, {
       shell: true,
-      detached: hasGroup,
+      detached: HAS_PROCESS_GROUPS,
       env: { ...process.env, ...environment },
       stdio: ['ignore', sink, sink],
     })
@@ -117,7 +117,8 @@ async function run(
     for (const stream of streams) stream.on('data', (chunk: Buffer) => output.add(chunk))
     const kill = () => {
       try {
-        process.kill(hasGroup ? -child.pid! : child.pid!, 'SIGKILL')
+        if (HAS_PROCESS_GROUPS) process.kill(-child.pid!, 'SIGKILL')
+        else killWindowsTree(child)
       } catch {
         // The command has already exited.
       }

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { IS_WINDOWS } from './platform'
 
 /** How many files to reserve for tables, logs and threads, but never more than half of all. */
 const OWN_FILES_MAX = 1_024
@@ -18,11 +19,18 @@ function readOpenFilesMax(): number | undefined {
     const limits = readFileSync('/proc/self/limits', 'utf8')
     return asNumber(/^Max open files\s+(\S+)/m.exec(limits)?.[1])
   } catch {
-    // This is slow, but without /proc there is no other way.
-    const report = process.report.getReport() as {
-      userLimits?: { open_files?: { soft?: unknown } }
-    }
-    return asNumber(report.userLimits?.open_files?.soft)
+    return IS_WINDOWS ? undefined : askShell()
+  }
+}
+
+/** `process.report` has the limit too, but blocks while it asks DNS for the name of each socket. */
+function askShell(): number | undefined {
+  const { execFileSync } = require('node:child_process') as typeof import('node:child_process')
+  try {
+    return asNumber(execFileSync('/bin/sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }))
+  } catch {
+    // There is no shell, or this process may not start programs.
+    return undefined
   }
 }
 

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, promises } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { testIf } from '../../../../test/needs'
 import { FreeSpace } from '../../src/node/free-space'
 
 const MIB = 1024 * 1024
@@ -56,7 +57,7 @@ describe('free space', () => {
     }
   })
 
-  const hasDf = process.platform !== 'win32' && existsSync('/bin/df') ? test : test.skip
+  const hasDf = testIf(process.platform !== 'win32' && existsSync('/bin/df'), 'df')
   hasDf('free space: this system: agrees with df, also with a larger transfer size', async () => {
     const directory = tmpdir()
     const size = await promises.statfs(directory)

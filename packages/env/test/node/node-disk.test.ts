@@ -10,6 +10,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { IS_WINDOWS, testIf, testOnUnix } from '../../../../test/needs'
 import { NodeDisk, silentLogger } from '../../src'
 import { diskConformance } from '../conformance/disk-conformance'
 
@@ -41,8 +42,12 @@ describe('node disk', () => {
   })
 
   const sharedMemory = '/dev/shm'
-  const hasTwo =
-    existsSync(sharedMemory) && statSync(sharedMemory).dev !== statSync(tmpdir()).dev ? it : it.skip
+  const hasTwo = testIf(
+    !IS_WINDOWS &&
+      existsSync(sharedMemory) &&
+      statSync(sharedMemory).dev !== statSync(tmpdir()).dev,
+    'two file systems',
+  )
   hasTwo('node disk: link to another file system: EXDEV', async () => {
     const from = join(makeTemporary(), 'file')
     writeFileSync(from, '')
@@ -50,7 +55,7 @@ describe('node disk', () => {
     await expect(link).rejects.toMatchObject({ code: 'EXDEV' })
   })
 
-  const hasProc = existsSync('/proc/self') ? it : it.skip
+  const hasProc = testIf(process.platform === 'linux', '/proc')
   hasProc(
     'node disk: a file system that cannot sync directories: one warning, no error',
     async () => {
@@ -73,7 +78,7 @@ describe('node disk', () => {
     expect(Math.abs(free - bavail * bsize)).toBeLessThan(2 ** 30)
   })
 
-  const onUnix = process.platform === 'win32' ? it.skip : it
+  const onUnix = testOnUnix('file modes')
   onUnix.each([0, 0o022, 0o077])(
     'node disk: with umask %d: all files are private to their owner',
     async (umask) => {

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { testIf, testOnUnix } from '../../../../test/needs'
 import { createLogger, nodePorts, silentLogger } from '../../src'
 
 describe('node clock, timers and random', () => {
@@ -114,7 +115,7 @@ describe('pino logger', () => {
   })
 
   // The event loop stood still for as long as nobody read.
-  it.each(['pipe', 'socket'])(
+  testOnUnix('pipes that do not block').each(['pipe', 'socket'])(
     'pino logger: to a %s that is not read: continues, and later reports the dropped lines',
     async (kind) => {
       const compiled = resolve(__dirname, '../../dist/index.js')
@@ -165,7 +166,7 @@ describe('pino logger', () => {
     },
   )
 
-  it('pino logger: to a standard error that has been closed: no harm', () => {
+  testOnUnix('sh')('pino logger: to a standard error that has been closed: no harm', () => {
     const compiled = resolve(__dirname, '../../dist/index.js')
     const program = `
       const { createLogger } = require(${JSON.stringify(compiled)})
@@ -178,10 +179,12 @@ describe('pino logger', () => {
     expect(stdout).toBe('done\ndone\n')
   })
 
-  it('pino logger: a destination that cannot be written: no harm', () => {
-    const full = '/dev/full'
-    if (process.platform !== 'linux') return
-    const logger = createLogger({ destination: full })
-    for (let index = 0; index < 100; index += 1) logger.info('lost')
-  })
+  testIf(process.platform === 'linux', '/dev/full')(
+    'pino logger: a destination that cannot be written: no harm',
+    () => {
+      const full = '/dev/full'
+      const logger = createLogger({ destination: full })
+      for (let index = 0; index < 100; index += 1) logger.info('lost')
+    },
+  )
 })

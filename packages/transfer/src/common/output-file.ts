@@ -1,15 +1,6 @@
 import type { Stats } from 'node:fs'
-import {
-  type FileHandle,
-  open,
-  readFile,
-  realpath,
-  rename,
-  rm,
-  stat,
-  writeFile,
-} from 'node:fs/promises'
-import { PRIVATE_FILE } from '@cassiopeia/env'
+import { type FileHandle, open, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
+import { PRIVATE_FILE, renameFile } from '@cassiopeia/env'
 import { invalid } from './errors'
 
 /** Where a command will write, and what exists there. */
@@ -71,7 +62,7 @@ export async function saveLines(path: string, contents: Iterable<unknown>): Prom
     await writeFile(file, linesOf(contents))
     await file.datasync()
     await file.close()
-    await rename(aside, path)
+    await renameFile(aside, path)
   } catch (error) {
     await file.close()
     await removeFile(aside)

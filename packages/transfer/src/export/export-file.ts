@@ -1,7 +1,7 @@
-import { type FileHandle, open, rename, stat } from 'node:fs/promises'
+import { type FileHandle, open, stat } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { PRIVATE_FILE } from '@cassiopeia/env'
+import { isFileAt, PRIVATE_FILE, renameFile } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { fileError, invalid } from '../common/errors'
 import { noZstd, zstd } from '../common/open-input'
@@ -120,14 +120,14 @@ export class ExportFile implements ExportTarget {
     try {
       await this.append(await this.pack(lastLine))
       await this.file.sync()
-      const [own, there] = await Promise.all([this.file.stat(), stat(part).catch(() => undefined)])
+      const isOurs = await isFileAt(this.file, part)
       await this.file.close()
-      if (own.ino !== there?.ino) {
+      if (!isOurs) {
         throw new CassioError('CASSIO_STORAGE', `another export has replaced ${part}`, {
           advice: 'Do not run two exports to the same file at the same time.',
         })
       }
-      await rename(part, this.path)
+      await renameFile(part, this.path)
       await removeFile(`${part}.json`)
     } catch (error) {
       throw fileError(part, error, 'Make the directory writable, then continue with --resume.')

@@ -1,9 +1,9 @@
 import { createHash, type Hash } from 'node:crypto'
 import { constants } from 'node:fs'
-import { type FileHandle, open, rename, stat } from 'node:fs/promises'
+import { type FileHandle, open } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import type { FileContent, FileInfo } from '@cassiopeia/client'
-import { PRIVATE_FILE } from '@cassiopeia/env'
+import { isFileAt, PRIVATE_FILE, renameFile } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { FilesClient } from '../common/client'
 import { fileError } from '../common/errors'
@@ -80,12 +80,12 @@ export class PartFile {
     try {
       if (earlier !== undefined) await copyPermissions(earlier, file)
       await file.sync()
-      if (await this.isAt(partPath)) await rename(partPath, path)
+      if (await isFileAt(file, partPath)) await renameFile(partPath, path)
     } catch (error) {
       // Another process may have renamed it a moment earlier.
-      if (!(await this.isAt(path))) throw fileError(path, error, 'Choose another directory.')
+      if (!(await isFileAt(file, path))) throw fileError(path, error, 'Choose another directory.')
     }
-    if (await this.isAt(path)) return
+    if (await isFileAt(file, path)) return
     throw new CassioError('CASSIO_STORAGE', `${partPath} was deleted or replaced in the meantime`, {
       advice: 'Repeat the command to start again.',
     })
@@ -98,11 +98,6 @@ export class PartFile {
 
   close(): Promise<void> {
     return this.file.close()
-  }
-
-  private async isAt(path: string): Promise<boolean> {
-    const [own, there] = await Promise.all([this.file.stat(), stat(path).catch(() => undefined)])
-    return own.ino === there?.ino && own.dev === there.dev
   }
 
   private async readEarlier(): Promise<void> {

@@ -2,6 +2,7 @@ import { appendFileSync, mkdtempSync, rmSync, statSync, truncateSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CassioError } from '@cassiopeia/protocol'
+import { IS_WINDOWS } from '../../../../test/needs'
 import type { CopyTarget } from '../../src/common/client'
 import { CopiedKeys, copiedKeysPath } from '../../src/redis/copied-keys'
 import { findDeleted, hasLostItsData } from '../../src/redis/deleted-keys'
@@ -20,7 +21,7 @@ describe('import: keys that were copied', () => {
     const path = join(directory, 'new', 'a.keys')
     const first = CopiedKeys.open(path)
     await Promise.all([0, 1, 2, 1].map((i) => first.add(key(i))))
-    expect(statSync(path)).toMatchObject({ size: 24, mode: 0o100600 })
+    expect(statSync(path)).toMatchObject({ size: 24, ...(!IS_WINDOWS && { mode: 0o100600 }) })
     truncateSync(path, 20)
     const second = CopiedKeys.open(path)
     expect([0, 1, 2, 3].map((i) => second.has(key(i)))).toEqual([true, true, false, false])

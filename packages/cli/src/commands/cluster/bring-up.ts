@@ -1,3 +1,4 @@
+import { shellWord } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { findFoundings, forgetUnformed } from '../../local-cluster/founding'
 import { type Launched, launch } from '../../local-cluster/launcher'
@@ -14,7 +15,6 @@ import {
 } from '../../local-cluster/state-file'
 import { isNodeRunning, stopProcesses } from '../../local-cluster/stop-processes'
 import { untilAlive } from '../../local-cluster/until-alive'
-import { shellWord } from '../../output/shell-word'
 import { type Io, say } from '../../process/io'
 import { openClient } from '../connect'
 import { configError } from '../secret'

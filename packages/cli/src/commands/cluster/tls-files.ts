@@ -1,10 +1,9 @@
 import { X509Certificate } from 'node:crypto'
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { PRIVATE_FILE, readPemFile, secretAuthorities } from '@cassiopeia/env'
+import { PRIVATE_FILE, readPemFile, SYSTEM_SHELL, secretAuthorities } from '@cassiopeia/env'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
 import { caPath, secretPath } from '../../local-cluster/state-file'
-import { shellWord } from '../../output/shell-word'
 import type { Io } from '../../process/io'
 import { readTlsFile } from '../credentials'
 import { newSecret } from '../new-secret'
@@ -54,18 +53,19 @@ export function describeClients({ directory, secretFile }: ClusterPlan, address:
   const [host, port] = address.split(':')
   const ca = caPath(directory)
   const file = secretFile === secretPath(directory) ? join(directory, 'secret') : secretFile
-  const secret = file === undefined ? '"$CASSIO_SECRET"' : `"$(cat ${shellWord(file)})"`
+  const shell = SYSTEM_SHELL
+  const secret = file === undefined ? shell.variable('CASSIO_SECRET') : shell.fileText(file)
+  const redisCli = `redis-cli --tls --cacert ${shell.word(ca)} -h ${host} -p ${port}`
   const secretInCode =
     file === undefined
       ? 'process.env.CASSIO_SECRET'
       : `readFileSync(${JSON.stringify(file)}, "utf8").trim()`
   return [
     `it accepts only TLS; its secret is in ${file ?? 'CASSIO_SECRET'}, and its CA in ${ca}`,
-    'for Redis clients:',
-    `  REDISCLI_AUTH=${secret} redis-cli --tls --cacert ${shellWord(ca)} -h ${host} -p ${port}`,
-    'for HTTP:',
-    `  printf 'Authorization: Bearer %s' ${secret} | ` +
-      `curl -sS --cacert ${shellWord(ca)} -H @- https://${address}/v1/status`,
+    `for Redis clients${shell.note}:`,
+    `  ${shell.withVariable('REDISCLI_AUTH', secret, redisCli)}`,
+    `for HTTP${shell.note}:`,
+    `  ${shell.curlWithToken(secret, ca, `https://${address}/v1/status`)}`,
     'for the SDK:',
     `  const client = new CassioClient({ contactPoints: ["${address}"], secret: ${secretInCode}, ` +
       `tls: { ca: readFileSync(${JSON.stringify(ca)}) } }); await client.connect()`,

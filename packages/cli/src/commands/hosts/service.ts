@@ -1,11 +1,11 @@
 import { spawn } from 'node:child_process'
 import { Registration, readDefinition, setMaintenance } from '@cassiopeia/agent'
+import { HAS_PROCESS_GROUPS, type KillOptions, ProgramStopper } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
 import { askHiddenOnTerminal } from '../../process/ask-on-terminal'
 import { ExitCode } from '../../process/exit-codes'
 import { type Io, write } from '../../process/io'
 import { KILLED_MESSAGE, parseKillAfter, SERVICE_KILL_AFTER } from '../../process/kill-after'
-import { type KillOptions, ProgramStopper } from '../../process/program-stopper'
 import { exitCodeOf } from '../../process/signals'
 import { type ConnectFlags, findConnection, logLogins } from '../connect'
 import { configError } from '../secret'
@@ -198,8 +198,7 @@ function startChild(
   env: NodeJS.ProcessEnv,
   killing: KillOptions,
 ): Child {
-  const hasGroup = process.platform !== 'win32'
-  const child = spawn(program!, args, { detached: hasGroup, stdio: 'inherit', env })
+  const child = spawn(program!, args, { detached: HAS_PROCESS_GROUPS, stdio: 'inherit', env })
   const ended = new Promise<number>((resolve, reject) => {
     child.once('exit', (code, name) => resolve(code ?? exitCodeOf(name!)))
     child.on('error', ({ code }: NodeJS.ErrnoException) => {
@@ -207,7 +206,7 @@ function startChild(
       reject(configError(`${JSON.stringify(program)} cannot be started (${code})`, advice))
     })
   })
-  const stopper = new ProgramStopper(child, hasGroup, killing)
+  const stopper = new ProgramStopper(child, HAS_PROCESS_GROUPS, killing)
   return {
     ended: ended.finally(() => stopper.finish()),
     stop: (name) => stopper.stop(name),

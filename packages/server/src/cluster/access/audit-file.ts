@@ -1,4 +1,4 @@
-import type { Disk, Logger } from '@cassiopeia/env'
+import { type Disk, type Logger, parentOf } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 
 /** The limit for lines that wait for the disk. Further ones are dropped and counted. */
@@ -27,9 +27,8 @@ export class AuditFile {
     const { disk, path } = this
     try {
       const file = await disk.open(path, 'append').catch(async (error) => {
-        const folderEnd = path.lastIndexOf('/')
-        if (error.code !== 'ENOENT' || folderEnd <= 0) throw error
-        await disk.makeDirectory(path.slice(0, folderEnd))
+        if (error.code !== 'ENOENT') throw error
+        await disk.makeDirectory(parentOf(path))
         return disk.open(path, 'append')
       })
       await file.close()

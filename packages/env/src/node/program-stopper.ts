@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { HAS_PROCESS_GROUPS, killWindowsTree } from './process-tree'
 
 export interface KillOptions {
   /** The time from the first signal to SIGKILL. Infinity: the program is never killed. */
@@ -17,6 +18,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1
  * Stops a program and the processes that it has started: first with a signal that they can handle,
  * then with SIGKILL. These are the processes of its group. If it shares this process's group, they
  * are those of the group that have inherited its descriptor 3; only Linux can list them.
+ *
+ * Windows has no signal that a program can handle, so there the first signal kills.
  */
 export class ProgramStopper {
   private readonly pipe: string | undefined
@@ -63,6 +66,7 @@ export class ProgramStopper {
   private send(signal: NodeJS.Signals): void {
     const { child, pipe } = this
     if (child.pid === undefined) return
+    if (!HAS_PROCESS_GROUPS) return void killWindowsTree(child)
     if (this.hasOwnGroup) return void trySignal(-child.pid, signal)
     const group = pipe === undefined ? [] : membersOf(groupOf('self'))
     const heirs = group.filter((pid) => pid !== child.pid && pipeOf(pid) === pipe)
