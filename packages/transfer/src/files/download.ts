@@ -1,6 +1,6 @@
 import { createHash, type Hash } from 'node:crypto'
 import { constants } from 'node:fs'
-import { type FileHandle, open } from 'node:fs/promises'
+import { type FileHandle, open, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import type { FileContent, FileInfo } from '@cassiopeia/client'
 import { isFileAt, PRIVATE_FILE, renameFile } from '@cassiopeia/env'
