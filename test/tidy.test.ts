@@ -1,8 +1,11 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
+import { dirname, join, relative as nativeRelative, resolve, sep } from 'node:path'
 import { ERROR_CODES } from '@cassiopeia/protocol'
 
 const root = resolve(__dirname, '..')
+
+/** The tables below join paths with '/', also on Windows. */
+const relative = (from: string, to: string) => nativeRelative(from, to).replaceAll(sep, '/')
 
 /** Who may import whom: the map in docs/internals/architecture.md. */
 const IMPORTS: Readonly<Record<string, readonly string[]>> = {
@@ -359,6 +362,15 @@ describe('tidy', () => {
         expect([relative(root, file), found]).toEqual([relative(root, file), undefined])
       }
     }
+  })
+
+  test('tidy: two ranges of buffers: compared by compareRanges, which works in Deno', () => {
+    const fiveArguments = /\.compare\((?:(?:[^,()]|\([^()]*\))+,){4}\s*[^\s)]/
+    const files = Object.keys(IMPORTS).flatMap(sources)
+    const found = files.filter((file) => fiveArguments.test(readFileSync(file, 'utf8')))
+    expect(found.map((file) => relative(root, file))).toEqual([
+      'packages/protocol/src/common/compare-ranges.ts',
+    ])
   })
 
   test('tidy: modules: no mutable state outside instances', () => {

@@ -434,6 +434,7 @@ export {
   writeUint48,
 } from './common/bytes'
 export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex, sha256Of } from './common/checksum'
+export { compareRanges } from './common/compare-ranges'
 export { deflateBlock, gzipBlock, inflateBlock } from './common/compression'
 export { type DurationUnit, formatDuration, parseDuration, UNIT_MS } from './common/duration'
 export {

@@ -1,4 +1,4 @@
-import { cellKey, cellSize, reconcile } from '@cassiopeia/protocol'
+import { cellKey, cellSize, compareRanges, reconcile } from '@cassiopeia/protocol'
 import { comparePlaces, PAGE_BYTES } from '../cells/cell-pages'
 import type { CellPage } from '../cells/cell-source'
 import type { CellRun } from './replica-cursor'
@@ -18,7 +18,7 @@ export function mergeRuns(runs: readonly CellRun[], pages: PageCollector): void 
   const bytes = Math.min(...runs.map(({ at, end }) => end - at))
   const isAsFirst = (run: CellRun) =>
     run === first ||
-    first.cells.compare(run.cells, run.at, run.at + bytes, first.at, first.at + bytes) === 0
+    compareRanges(first.cells, first.at, first.at + bytes, run.cells, run.at, run.at + bytes) === 0
   // Replicas mostly have the same cells, and equal bytes end at the same cell.
   if (runs.every(isAsFirst)) {
     pages.add(first.cells, first.at, first.at + bytes, partition)

@@ -31,6 +31,11 @@ export class NodeTlsContext implements TlsContext {
 
   constructor({ cert, key, ca, trustsPublicCas, protocols = [] }: TlsMaterial) {
     if ((cert === undefined) !== (key === undefined)) throw new Error('cert and key go together')
+    // Without this function a login could not be bound to its connection.
+    if (nodeTls().TLSSocket.prototype.exportKeyingMaterial === undefined) {
+      const advice = 'use Node.js, or switch TLS off'
+      throw new Error(`TLS needs exportKeyingMaterial, which this runtime lacks: ${advice}`)
+    }
     const own = cert === undefined ? undefined : readCertifiedKey(cert, key!)
     this.store = new TrustStore(ca)
     this.warnings = [...(own?.warnings ?? []), ...this.store.warnings]

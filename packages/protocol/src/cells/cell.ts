@@ -7,6 +7,7 @@ import {
   writeUint32,
   writeUint48,
 } from '../common/bytes'
+import { compareRanges } from '../common/compare-ranges'
 import { compareStamps } from './stamp'
 
 /**
@@ -234,7 +235,7 @@ export function compareKeyOf(cell: Buffer, at: number, key: Buffer): number {
   const from = at + CELL_HEADER_BYTES
   const length = cellKeyLength(cell, at)
   const common = Math.min(length, key.length)
-  if (common > LOOP_BYTES_MAX) return cell.compare(key, 0, key.length, from, from + length)
+  if (common > LOOP_BYTES_MAX) return compareRanges(cell, from, from + length, key, 0, key.length)
   for (let i = 0; i < common; i += 1) {
     const difference = cell[from + i]! - key[i]!
     if (difference !== 0) return difference
@@ -316,7 +317,7 @@ export function reconcile(a: Buffer, aAt: number, b: Buffer, bAt: number): numbe
   const aEnd = aAt + cellSize(a, aAt)
   const bEnd = bAt + cellSize(b, bAt)
   if (aEnd > aValueAt || bEnd > bValueAt) {
-    const byValue = a.compare(b, bValueAt, bEnd, aValueAt, aEnd)
+    const byValue = compareRanges(a, aValueAt, aEnd, b, bValueAt, bEnd)
     if (byValue !== 0) return byValue
   }
   for (let i = FLAGS_AT; i < CELL_HEADER_BYTES; i += 1) {

@@ -1,5 +1,6 @@
 import { writeUint32, writeUint48 } from '../common/bytes'
 import { crc32 } from '../common/checksum'
+import { compareRanges } from '../common/compare-ranges'
 import { CELL_STAMP_AT, CellFlag, cellExpiryMs, cellFlags, cellKind, cellValue } from './cell'
 import { compareStamps, STAMP_BYTES } from './stamp'
 
@@ -30,6 +31,6 @@ export function writeVote(target: Buffer, at: number, cell: Buffer, cellAt: numb
 export function votesAgree(a: Buffer, aAt: number, b: Buffer, bAt: number): boolean {
   return (
     compareStamps(a, aAt, b, bAt) === 0 &&
-    a.compare(b, bAt + 16, bAt + 28, aAt + 16, aAt + 28) === 0
+    compareRanges(a, aAt + 16, aAt + 28, b, bAt + 16, bAt + 28) === 0
   )
 }

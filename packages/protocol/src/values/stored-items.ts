@@ -1,4 +1,5 @@
 import { readUint16, readUint32 } from '../common/bytes'
+import { compareRanges } from '../common/compare-ranges'
 
 export const DataType = Object.freeze({ hash: 1, list: 2, set: 3, sortedSet: 4, stream: 5 })
 export type DataType = (typeof DataType)[keyof typeof DataType]
@@ -111,7 +112,7 @@ export class StoredItems {
     const { length } = wanted
     if (end - start !== length) return false
     const { bytes } = this
-    if (length > LOOP_BYTES_MAX) return bytes.compare(wanted, 0, length, start, end) === 0
+    if (length > LOOP_BYTES_MAX) return compareRanges(bytes, start, end, wanted, 0, length) === 0
     // Compare from the end, because names mostly differ in their last bytes.
     for (let i = length - 1; i >= 0; i -= 1) if (bytes[start + i] !== wanted[i]) return false
     return true
@@ -124,7 +125,7 @@ export class StoredItems {
     if (start > end) throw itemsFault('item ends before it begins')
     const { bytes } = this
     const common = Math.min(end - start, wanted.length)
-    if (common > LOOP_BYTES_MAX) return bytes.compare(wanted, 0, wanted.length, start, end)
+    if (common > LOOP_BYTES_MAX) return compareRanges(bytes, start, end, wanted, 0, wanted.length)
     for (let i = 0; i < common; i += 1) {
       const difference = bytes[start + i]! - wanted[i]!
       if (difference !== 0) return difference

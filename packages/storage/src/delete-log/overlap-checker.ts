@@ -3,6 +3,7 @@ import {
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   cellKeyLength,
+  compareRanges,
   compareStamps,
   keyHash,
 } from '@cassiopeia/protocol'
@@ -123,5 +124,5 @@ function compareToPosition(
   if (partition !== position.partition) return partition - position.partition
   const keyAt = at + CELL_HEADER_BYTES
   const { key } = position
-  return cell.compare(key, 0, key.length, keyAt, keyAt + cellKeyLength(cell, at))
+  return compareRanges(cell, keyAt, keyAt + cellKeyLength(cell, at), key, 0, key.length)
 }

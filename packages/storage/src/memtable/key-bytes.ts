@@ -1,4 +1,4 @@
-import { CELL_HEADER_BYTES, cellKeyLength, keyHash } from '@cassiopeia/protocol'
+import { CELL_HEADER_BYTES, cellKeyLength, compareRanges, keyHash } from '@cassiopeia/protocol'
 
 /** Below this size a JavaScript loop is quicker than a call into native code. */
 const LOOP_BYTES_MAX = 64
@@ -11,7 +11,7 @@ export function sameBytes(
   length: number,
 ): boolean {
   if (length > LOOP_BYTES_MAX)
-    return a.compare(b, bFrom, bFrom + length, aFrom, aFrom + length) === 0
+    return compareRanges(a, aFrom, aFrom + length, b, bFrom, bFrom + length) === 0
   for (let i = 0; i < length; i += 1) {
     if (a[aFrom + i] !== b[bFrom + i]) return false
   }
@@ -28,7 +28,7 @@ export function compareBytes(
   bTo: number,
 ): number {
   const length = Math.min(aTo - aFrom, bTo - bFrom)
-  if (length > LOOP_BYTES_MAX) return a.compare(b, bFrom, bTo, aFrom, aTo)
+  if (length > LOOP_BYTES_MAX) return compareRanges(a, aFrom, aTo, b, bFrom, bTo)
   for (let i = 0; i < length; i += 1) {
     const difference = a[aFrom + i]! - b[bFrom + i]!
     if (difference !== 0) return difference
@@ -83,7 +83,7 @@ export function compareCellKeys(a: Buffer, aAt: number, b: Buffer, bAt: number):
     if (difference !== 0) return difference
   }
   if (looped === common) return aLength - bLength
-  return a.compare(b, bFrom + looped, bFrom + bLength, aFrom + looped, aFrom + aLength)
+  return compareRanges(a, aFrom + looped, aFrom + aLength, b, bFrom + looped, bFrom + bLength)
 }
 
 /** Maps the key `bytes[from..to)`, whose `keyHash` is `hash`, to its partition. */

@@ -4,6 +4,7 @@ import {
   cellKind,
   cellRecordBytes,
   cellSize,
+  compareRanges,
   crc32,
   ITEMS_COUNT_AT,
   ITEMS_HEADER_BYTES,
@@ -150,7 +151,7 @@ function commonStart(a: Buffer, aAt: number, b: Buffer, bAt: number, bytesMax: n
   let same = 0
   while (same < bytesMax) {
     const to = Math.min(bytesMax, same + BLOCK_BYTES)
-    if (a.compare(b, bAt + same, bAt + to, aAt + same, aAt + to) !== 0) break
+    if (compareRanges(a, aAt + same, aAt + to, b, bAt + same, bAt + to) !== 0) break
     same = to
   }
   while (same < bytesMax && a[aAt + same] === b[bAt + same]) same += 1
@@ -161,7 +162,7 @@ function commonEnd(a: Buffer, aEnd: number, b: Buffer, bEnd: number, bytesMax: n
   let same = 0
   while (same < bytesMax) {
     const to = Math.min(bytesMax, same + BLOCK_BYTES)
-    if (a.compare(b, bEnd - to, bEnd - same, aEnd - to, aEnd - same) !== 0) break
+    if (compareRanges(a, aEnd - to, aEnd - same, b, bEnd - to, bEnd - same) !== 0) break
     same = to
   }
   while (same < bytesMax && a[aEnd - same - 1] === b[bEnd - same - 1]) same += 1

@@ -1,5 +1,5 @@
 import { forEachLimited } from '@cassiopeia/env'
-import { invariant } from '@cassiopeia/protocol'
+import { compareRanges, invariant } from '@cassiopeia/protocol'
 import { DIGEST_BYTES, DIGEST_LEAVES, entryKey, splitEntries } from '@cassiopeia/storage'
 import { CellCopier } from './cell-copier'
 import { compareEntries, type Difference } from './entries'
@@ -113,7 +113,7 @@ function differingLeaves(a: Buffer, b: Buffer): Buffer | undefined {
   let any = false
   for (let leaf = 0; leaf < DIGEST_LEAVES; leaf += 1) {
     const at = leaf * DIGEST_BYTES
-    if (a.compare(b, at, at + DIGEST_BYTES, at, at + DIGEST_BYTES) === 0) continue
+    if (compareRanges(a, at, at + DIGEST_BYTES, b, at, at + DIGEST_BYTES) === 0) continue
     bits[leaf >>> 3]! |= 1 << (leaf & 7)
     any = true
   }

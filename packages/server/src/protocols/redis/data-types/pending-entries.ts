@@ -1,3 +1,4 @@
+import { compareRanges } from '@cassiopeia/protocol'
 import { fault } from './items'
 import { ID_BYTES, ID_MAX, idBytes, readIdAt, type StreamId, writeId } from './stream-id'
 
@@ -195,7 +196,7 @@ export class PendingEntries {
 
   private compare(index: number, wanted: Buffer): number {
     const at = index * RECORD_BYTES
-    return this.records.compare(wanted, 0, ID_BYTES, at, at + ID_BYTES)
+    return compareRanges(this.records, at, at + ID_BYTES, wanted, 0, ID_BYTES)
   }
 
   /**

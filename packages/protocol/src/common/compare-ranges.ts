@@ -1,0 +1,16 @@
+/**
+ * Compares two ranges of bytes in native code. Use it instead of `compare` with five arguments:
+ * Deno 2.9 refuses that call if the other buffer's range ends beyond the length of `this`.
+ */
+export function compareRanges(
+  a: Buffer,
+  aFrom: number,
+  aTo: number,
+  b: Buffer,
+  bFrom: number,
+  bTo: number,
+): number {
+  if (bTo <= a.length) return a.compare(b, bFrom, bTo, aFrom, aTo)
+  // A minus sign alone would turn 0 into -0.
+  return 0 - b.compare(a, aFrom, aTo, bFrom, bTo)
+}
