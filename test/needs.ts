@@ -1,4 +1,5 @@
 /** Skips tests that this machine cannot run, and says why. */
+import { rmSync } from 'node:fs'
 
 export const IS_WINDOWS: boolean = process.platform === 'win32'
 
@@ -21,4 +22,13 @@ export function testIf(hasIt: boolean, what: string): jest.It {
 /** For a test that needs something that Windows lacks. */
 export function testOnUnix(what: string): jest.It {
   return testIf(!IS_WINDOWS, what)
+}
+
+/** Removes a folder with a log, whose file stays open. Windows may then keep the folder. */
+export function removeLogFolder(path: string): void {
+  try {
+    rmSync(path, { recursive: true, force: true })
+  } catch (error) {
+    if (!IS_WINDOWS) throw error
+  }
 }

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, normalize } from 'node:path'
+import { join, posix } from 'node:path'
 
 /** Finds the links of Markdown pages, and the anchors that GitHub gives to their headings. */
 
@@ -21,7 +21,7 @@ export interface Link {
 /** @returns the paths of the repository's files, from its root. */
 export function repositoryFiles(folder = '.'): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name)
+    const path = posix.join(folder, entry.name)
     if (GENERATED.test(path)) return []
     if (entry.isDirectory()) return repositoryFiles(path)
     return entry.isFile() ? [path] : []
@@ -52,7 +52,7 @@ export function linksIn(file: string, page: string): Link[] {
         file,
         line: lineAt(prose, index),
         text: page.slice(index + 1, index + 1 + text!.length),
-        path: path === '' ? file : normalize(join(dirname(file), path)),
+        path: path === '' ? file : posix.join(posix.dirname(file), path),
         anchor,
       }
     })

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join, relative, sep } from 'node:path'
 import { testFileOf } from '../sim/planted/jest'
 import { isClusterBug } from '../sim/planted/planted-bug'
 import { PLANTED_BUGS } from '../sim/planted-bugs'
@@ -10,7 +10,9 @@ const ROOT = join(__dirname, '../..')
 function filesOf(project: string): string[] {
   const args = [require.resolve('jest/bin/jest'), '--listTests', '--selectProjects', project]
   const lines = execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }).split('\n')
-  return lines.filter((line) => line.startsWith(ROOT)).map((path) => relative(ROOT, path))
+  return lines
+    .filter((line) => line.startsWith(ROOT))
+    .map((path) => relative(ROOT, path).replaceAll(sep, '/'))
 }
 
 function testFilesUnder(folder: string): string[] {

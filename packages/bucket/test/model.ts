@@ -1,7 +1,11 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { IS_WINDOWS } from '../../../test/needs'
 import { type Bucket, MemoryBucket } from '../src'
 
-const PARTS = ['a', 'b c', 'ä+&<', "%2F'(*)", '=#;']
+/** Windows allows neither `<` nor `*` in the name of a file. */
+const PARTS = ['a', 'b c', 'ä+&<', "%2F'(*)", '=#;'].map((part) =>
+  IS_WINDOWS ? part.replace(/[<*]/, '') : part,
+)
 
 export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const found: Item[] = []

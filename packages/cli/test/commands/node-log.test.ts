@@ -1,6 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { removeLogFolder } from '../../../../test/needs'
 import { openNodeLog } from '../../src/commands/node-log'
 import type { Io } from '../../src/process/io'
 import { fakeIo } from '../fake-io'
@@ -15,7 +16,7 @@ function ioWith(terminals: readonly ('output' | 'errors')[]): Io {
 describe('log of a node', () => {
   const directory = mkdtempSync(join(tmpdir(), 'cassio-node-log-'))
   const path = join(directory, 'node.log')
-  afterAll(() => rmSync(directory, { recursive: true }))
+  afterAll(() => removeLogFolder(directory))
 
   test.each([
     // Programs read lines of JSON, whatever the log is.

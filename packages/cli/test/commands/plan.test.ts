@@ -1,4 +1,5 @@
 import { resolve } from 'node:path'
+import { shellWord } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
 import { planCluster } from '../../src/commands/cluster/plan'
 import type { Founding } from '../../src/local-cluster/founding'
@@ -40,7 +41,7 @@ describe('cluster plan', () => {
     expect(planCluster({ data: 'd' }, EARLIER)).toMatchObject({
       ports: [9100, 9101, 9102, 9103],
       replicationFactor: 2,
-      secretFile: '/secret',
+      secretFile: resolve('/secret'),
     })
   })
 
@@ -87,7 +88,9 @@ describe('cluster plan', () => {
         const error = refusal(() => plan(flags, undefined, ONE))
         expect(error.code).toBe('CASSIO_FOUNDING_MISMATCH')
         expect(error.message).toContain('3 nodes on ports 9100 to 9102')
-        expect(error.advice).toContain("start --data 'my data' --nodes 3 --base-port 9100")
+        expect(error.advice).toContain(
+          `start --data ${shellWord('my data')} --nodes 3 --base-port 9100`,
+        )
       },
     )
 
@@ -101,7 +104,9 @@ describe('cluster plan', () => {
       const grown = founding([9100, 9102, 9103, 9104])
       expect(plan({}, EARLIER, [grown]).ports).toEqual(grown.ports)
       const { advice } = refusal(() => plan({ nodes: '2' }, EARLIER, [grown]))
-      expect(advice).toContain("start them with: cassio cluster start --data 'my data';")
+      expect(advice).toContain(
+        `start them with: cassio cluster start --data ${shellWord('my data')};`,
+      )
     })
 
     test('another replication factor: refused', () => {

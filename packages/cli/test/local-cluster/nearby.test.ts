@@ -56,7 +56,7 @@ describe('nearby cluster', () => {
     expect(readConnectFlags({}, {}, nearby).contactPoints).toEqual(['127.0.0.1:9100'])
     expect(readConnectFlags({ contact: 'a:1' }, {}, nearby).contactPoints).toEqual(['a:1'])
     const guarded = () => ({ addresses: ['127.0.0.1:9100'], secretFile: '/no/such/file' })
-    expect(() => readConnectFlags({}, {}, guarded)).toThrow('/no/such/file')
+    expect(() => readConnectFlags({}, {}, guarded)).toThrow(join('/no/such/file'))
   })
 
   test('a directory that was renamed: keeps its processes; a copy has none', () => {

@@ -98,7 +98,9 @@ describe('cassio node --check-config', () => {
     writeFileSync(file, `${NODE}secret-file: secret\n`)
     for (const args of [[], ['--json']]) {
       const { out, exitCode } = await check(...args)
-      expect([exitCode, out.includes(join(directory, 'secret'))]).toEqual([0, true])
+      // JSON doubles the backslashes of Windows.
+      const shown = out.replaceAll('\\\\', '\\')
+      expect([exitCode, shown.includes(join(directory, 'secret'))]).toEqual([0, true])
       expect(out).not.toContain('hunter2')
     }
   })

@@ -1,3 +1,4 @@
+import { IS_WINDOWS, testOnUnix } from '../../../../test/needs'
 import type { Disk } from '../../src'
 
 export interface DiskHarness {
@@ -22,8 +23,8 @@ export function diskConformance(name: string, makeHarness: () => Promise<DiskHar
     path = (name) => `${harness.directory}/${name}`
   })
 
-  const check = (title: string, body: () => Promise<void>) =>
-    it(`${name}: ${title}`, () => harness.run(body))
+  const check = (title: string, body: () => Promise<void>, define = it) =>
+    define(`${name}: ${title}`, () => harness.run(body))
 
   async function write(name: string, contents: string): Promise<void> {
     const file = await disk.open(path(name), 'append')
@@ -208,18 +209,28 @@ export function diskConformance(name: string, makeHarness: () => Promise<DiskHar
   check('rename: onto another file: replaces it; ENOENT without a source', async () => {
     await write('new', 'new')
     await write('old', 'old')
-    const reader = await disk.open(path('old'), 'read')
     await disk.rename(path('new'), path('old'))
     await disk.syncDirectory(harness.directory)
     expect((await disk.readFile(path('old'))).toString()).toBe('new')
     expect(await disk.list(harness.directory)).toEqual(['old'])
-    const target = Buffer.alloc(3)
-    await reader.read(target, 0)
-    expect(target.toString()).toBe('old')
-    await reader.close()
     const again = disk.rename(path('new'), path('old'))
     await expect(again).rejects.toMatchObject({ code: 'ENOENT' })
   })
+
+  check(
+    'rename: onto an open file: its reader keeps the old contents',
+    async () => {
+      await write('new', 'new')
+      await write('old', 'old')
+      const reader = await disk.open(path('old'), 'read')
+      await disk.rename(path('new'), path('old'))
+      const target = Buffer.alloc(3)
+      await reader.read(target, 0)
+      expect(target.toString()).toBe('old')
+      await reader.close()
+    },
+    testOnUnix('renames onto open files'),
+  )
 
   check('link: two names of one file: shared contents, removed one by one', async () => {
     await write('one', 'abc')
@@ -266,15 +277,20 @@ export function diskConformance(name: string, makeHarness: () => Promise<DiskHar
     await write('log', 'abc')
     const reader = await disk.open(path('log'), 'read')
     await disk.unlink(path('log'))
-    expect(await disk.list(harness.directory)).toEqual([])
+    // Windows may list it until it is closed.
+    if (!IS_WINDOWS) expect(await disk.list(harness.directory)).toEqual([])
     expect(await reader.read(Buffer.alloc(3), 0)).toBe(3)
     await reader.close()
     await expect(disk.unlink(path('log'))).rejects.toMatchObject({ code: 'ENOENT' })
   })
 
-  check('syncDirectory: missing: ENOENT', async () => {
-    await expect(disk.syncDirectory(path('none'))).rejects.toMatchObject({ code: 'ENOENT' })
-  })
+  check(
+    'syncDirectory: missing: ENOENT',
+    async () => {
+      await expect(disk.syncDirectory(path('none'))).rejects.toMatchObject({ code: 'ENOENT' })
+    },
+    testOnUnix('syncs of directories'),
+  )
 
   check('lock: held by this process: refused until released', async () => {
     const lock = await disk.lock(path('LOCK'))

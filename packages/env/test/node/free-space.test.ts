@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, promises } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { testIf } from '../../../../test/needs'
+import { testIf, testOnUnix } from '../../../../test/needs'
 import { FreeSpace } from '../../src/node/free-space'
 
 const MIB = 1024 * 1024
@@ -22,13 +22,16 @@ function freeSpace(size: object, df: () => Promise<string>, asked: string[] = []
 }
 
 describe('free space', () => {
-  test('free space: the block size exceeds the counting unit: df is asked, once for a path', async () => {
-    const asked: string[] = []
-    const space = freeSpace(SHARED, async () => SHARED_DF, asked)
-    const both = await Promise.all([space.bytes('/data'), space.bytes('/data')])
-    expect([...both, await space.bytes('/data')]).toEqual(Array(3).fill(SHARED.bavail * 4096))
-    expect(asked).toEqual(['/data'])
-  })
+  testOnUnix('df')(
+    'free space: the block size exceeds the counting unit: df is asked, once for a path',
+    async () => {
+      const asked: string[] = []
+      const space = freeSpace(SHARED, async () => SHARED_DF, asked)
+      const both = await Promise.all([space.bytes('/data'), space.bytes('/data')])
+      expect([...both, await space.bytes('/data')]).toEqual(Array(3).fill(SHARED.bavail * 4096))
+      expect(asked).toEqual(['/data'])
+    },
+  )
 
   test('free space: Node reports the unit: df is not run', async () => {
     const asked: string[] = []

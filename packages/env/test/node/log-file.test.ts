@@ -4,11 +4,11 @@ import fs, {
   readdirSync,
   readFileSync,
   renameSync,
-  rmSync,
   statSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { removeLogFolder } from '../../../../test/needs'
 import { LogFile } from '../../src'
 
 describe('log file', () => {
@@ -20,7 +20,7 @@ describe('log file', () => {
   })
   afterEach(() => {
     jest.restoreAllMocks()
-    rmSync(directory, { recursive: true })
+    removeLogFolder(directory)
   })
 
   test('many lines: the size is bounded, and no recent line of any writer is missing', () => {

@@ -1,9 +1,9 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { testIf, testOnUnix } from '../../../../test/needs'
+import { IS_WINDOWS, removeLogFolder, testIf, testOnUnix } from '../../../../test/needs'
 import { createLogger, nodePorts, silentLogger } from '../../src'
 
 describe('node clock, timers and random', () => {
@@ -77,7 +77,7 @@ describe('pino logger', () => {
   })
 
   afterEach(() => {
-    rmSync(directory, { recursive: true, force: true })
+    removeLogFolder(directory)
   })
 
   it('pino logger: to a file: lines of JSON from its level on, with fields and errors', () => {
@@ -109,7 +109,7 @@ describe('pino logger', () => {
     const { stdout, stderr, signal } = spawnSync(process.execPath, ['-e', program], {
       encoding: 'utf8',
     })
-    expect(signal).toBe('SIGKILL')
+    expect(signal).toBe(IS_WINDOWS ? null : 'SIGKILL')
     expect(stdout).toBe('')
     expect(stderr.trim().split('\n')).toHaveLength(500)
   })

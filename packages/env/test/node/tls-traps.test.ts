@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import tls from 'node:tls'
+import { testOnUnix } from '../../../../test/needs'
 import {
   type Address,
   type Connection,
@@ -305,17 +306,20 @@ describe('tls: writes', () => {
     expect((await near.received(all.length)).equals(all)).toBe(true)
   })
 
-  test('tls: one large write to a slow reader: buffered, and sentBytes shows progress', async () => {
-    const [near, far] = await pair()
-    const bytes = 24 << 20
-    near.connection.pause()
-    far.connection.write(Buffer.alloc(bytes))
-    const before = far.connection.sentBytes
-    expect([far.connection.bufferedBytes, before < bytes]).toEqual([bytes, true])
-    near.connection.resume()
-    await near.received(before + 1)
-    expect(far.connection.sentBytes).toBeGreaterThan(before)
-  })
+  testOnUnix('sockets that report a part of a write')(
+    'tls: one large write to a slow reader: buffered, and sentBytes shows progress',
+    async () => {
+      const [near, far] = await pair()
+      const bytes = 24 << 20
+      near.connection.pause()
+      far.connection.write(Buffer.alloc(bytes))
+      const before = far.connection.sentBytes
+      expect([far.connection.bufferedBytes, before < bytes]).toEqual([bytes, true])
+      near.connection.resume()
+      await near.received(before + 1)
+      expect(far.connection.sentBytes).toBeGreaterThan(before)
+    },
+  )
 
   test('tls: an end without close_notify: the whole records are delivered, then it closes', async () => {
     const { address, next } = await serve()

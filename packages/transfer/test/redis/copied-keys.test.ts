@@ -1,6 +1,6 @@
 import { appendFileSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, sep } from 'node:path'
 import { CassioError } from '@cassiopeia/protocol'
 import { IS_WINDOWS } from '../../../../test/needs'
 import type { CopyTarget } from '../../src/common/client'
@@ -51,7 +51,9 @@ describe('import: keys that were copied', () => {
       copiedKeysPath({ ...address, database: 1 }, 'c', '', { HOME: '/h' }),
     ]
     expect(new Set(paths).size).toBe(4)
-    expect(paths[0]).toMatch(/^\/h\/\.cassio_import\/__1-1-0-[0-9a-f]{8}\.keys$/)
+    expect(paths[0]!.replaceAll(sep, '/')).toMatch(
+      /^\/h\/\.cassio_import\/__1-1-0-[0-9a-f]{8}\.keys$/,
+    )
   })
 
   test('copied keys that Redis has deleted: are found, and other keys are not', async () => {
