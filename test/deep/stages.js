@@ -118,6 +118,18 @@ const kubernetes = {
   jobs: () => [{ name: 'chart', command: () => ({ args: ['test/deep/kubernetes/run.js'] }) }],
 }
 
+const laptops = {
+  name: 'laptops',
+  weight: 2,
+  unit: 'steps',
+  count: linesLike(/^passed: /),
+  jobs: () =>
+    ['wine', 'bun', 'bun --smoke', 'deno', 'deno --smoke'].map((name) => ({
+      name,
+      command: () => ({ args: ['test/laptops/run.js', ...name.split(' ')] }),
+    })),
+}
+
 const STAGES = [
   jestStage('full', {
     weight: 15,
@@ -149,6 +161,7 @@ const STAGES = [
     isRandom: false,
   }),
   kubernetes,
+  laptops,
 ]
 
 /** Returns all jobs of a pass, each with its `stage` and a unique `id`. */

@@ -24,6 +24,11 @@ import {
 export { ROOT }
 export const CASSIO = join(ROOT, 'packages', 'cli', 'bin', 'cassio.js')
 
+/** The program that runs `cassio`, and its flags. `test/laptops/run.js` names Bun or Deno. */
+const [RUNTIME = process.execPath, ...RUNTIME_FLAGS]: string[] = JSON.parse(
+  process.env.CASSIO_TEST_RUNTIME ?? '[]',
+)
+
 /** A test may fail, or be killed with its worker: a node that has lost its parent stops by itself. */
 const NODE_STDIO = ['ignore', 'pipe', 'pipe', 'ipc'] as const
 
@@ -92,7 +97,7 @@ export interface SpawnOptions {
 }
 
 function spawnNode(args: readonly string[], options: SpawnOptions, cleanup: Cleanup): Child {
-  const child = spawn(process.execPath, args, {
+  const child = spawn(RUNTIME, [...RUNTIME_FLAGS, ...args], {
     cwd: ROOT,
     env: environment(options.environment),
     stdio: 'pipe',
@@ -180,7 +185,7 @@ export class NodeProcess {
     const args = ['node', '--listen', listen, '--members', members.join(), '--data', directory]
     if (this.program === CASSIO) args.push(...this.flagsOfBuild)
     if (address !== listen) args.push('--advertise', address)
-    const child = spawn(process.execPath, [this.program, ...args, ...flags, ...more], {
+    const child = spawn(RUNTIME, [...RUNTIME_FLAGS, this.program, ...args, ...flags, ...more], {
       cwd: ROOT,
       env: environment(this.variables),
       stdio: [...NODE_STDIO],
