@@ -121,6 +121,12 @@ test('tutorial: output: is compared whole, apart from spaces and what an ellipsi
   expect(shows('OK\nmore\n', 'OK\n')).toBe(false)
 })
 
+test('tutorial: the packages that it installs: have the present version', () => {
+  const { version } = require('../../package.json')
+  const named = [...textOf(TUTORIAL).matchAll(/cassiopeia-[a-z]+-(\S+)\.tgz/g)]
+  expect(named.map(([, each]) => each)).toEqual([version, version, version])
+})
+
 test('tutorial: followed from top to bottom: each command prints what the page shows', async () => {
   const { data, base } = await placeForCluster(cleanup, 'data')
   const reader = new Reader(dirname(data), base)
