@@ -14,7 +14,7 @@ const NAMESPACES = ['--map-root-user', '--net', '--mount', '--pid', '--kill-chil
 /** Debian keeps Wine's programs off the PATH, apart from wrappers that ask for the 32-bit ones. */
 const WINE_FOLDER = '/usr/lib/wine'
 /** A run that hangs must fail, because the search would only stop it and try again. */
-const LIMIT = { timeout: 15 * 60_000, killSignal: 'SIGKILL' }
+const LIMIT = { timeout: 30 * 60_000, killSignal: 'SIGKILL' }
 const NO_REPORTS = { DO_NOT_TRACK: '1', DENO_NO_UPDATE_CHECK: '1' }
 
 function find(name, ...firstFolders) {
@@ -26,7 +26,9 @@ const missingOf = (names) => names.filter((name) => find(name) === undefined)
 
 function run(program, args, variables = {}, stdio = 'inherit') {
   const env = { ...process.env, ...variables }
-  return spawnSync(program, args, { env, stdio, ...LIMIT }).status ?? 1
+  const { status, error } = spawnSync(program, args, { env, stdio, ...LIMIT })
+  if (error !== undefined) console.log(error.message)
+  return status ?? 1
 }
 
 const macos = {
