@@ -152,6 +152,8 @@ test('budgets: every Redis command: memory and turns are bounded', async () => {
 /** Valid parameters and bodies, for routes that would refuse arbitrary ones. */
 const ROUTE_EXAMPLES: Readonly<Record<string, () => readonly [query: string, body?: string]>> = {
   'GET /v1/keys': () => [`?prefix=${unique(6 * KIB)}`],
+  'GET /v1/browse': () => [`?prefix=${unique(6 * KIB)}`],
+  'GET /v1/usage': () => [`?prefix=${unique(6 * KIB)}`],
   'GET /v1/watch': () => [`?prefix=${unique(12 * KIB)}`],
   'POST /v1/batch': () => ['', JSON.stringify({ do: 'set', key: unique(LARGE), value: 1 })],
   'POST /v1/queries': () => ['', JSON.stringify(`SELECT 1 -- ${unique(LARGE)}`)],

@@ -431,6 +431,8 @@ export interface ScanParams extends KeyBounds {
   readonly limit: number
   readonly level: ConsistencyLevel
   readonly keysOnly: boolean
+  /** Asks for only the type and size of all large collections, so that no element is read. */
+  readonly omitsLarge?: boolean
   /** Asks for a `PackedScanPage`. Nodes that do not know it answer with a `ScanPage`. */
   readonly packed?: boolean
 }

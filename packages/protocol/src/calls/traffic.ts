@@ -18,6 +18,8 @@ export interface NodeTraffic {
   readonly keys: number
   readonly dataBytes: number
   readonly memoryBytes: number
+  /** The physical memory of the node's process. Null for a simulated node. */
+  readonly residentBytes: number | null
 }
 
 /** In milliseconds; null if there was no request. */

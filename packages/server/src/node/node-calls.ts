@@ -229,7 +229,7 @@ export class NodeCalls {
       )
     }
     if (method !== 'scan' && method !== 'scan-by-key') return undefined
-    const { level, keysOnly } = (params ?? {}) as Partial<ScanParams>
+    const { level, keysOnly, omitsLarge } = (params ?? {}) as Partial<ScanParams>
     // A level that does not exist is refused later.
     const code = Math.max(0, LEVELS.indexOf(String(level))) as LevelCode
     return times.watch(Verb.scan, code, undefined, async () => {
@@ -245,6 +245,7 @@ export class NodeCalls {
       return withoutHeaders(collections, page, {
         level: ConsistencyLevel[level!],
         keysOnly: keysOnly!,
+        omitsLarge: omitsLarge === true,
         partitionBits: method === 'scan' ? view.table.partitionBits : undefined,
         deadlineMs,
       })

@@ -394,7 +394,7 @@ function connectProtocols(
     nowMs,
   })
   const gate = new StartGate(ports.timers, nowMs, () => hasStarted(parts, below))
-  const http = new HttpGateway(owner, context, ports.clock, sql, gate)
+  const http = new HttpGateway(owner, context, ports.clock, sql, gate, redis)
   const accessCalls = new AccessCalls({
     access,
     membership,

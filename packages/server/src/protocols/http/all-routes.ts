@@ -1,16 +1,20 @@
 import type { NodeContext } from '../../services/keys/node-context'
 import type { SqlService } from '../../services/sql/sql-service'
+import type { RespGateway } from '../redis/resp-gateway'
 import { type Route, route } from './exchange/route'
 import { HttpServices } from './exchange/services'
 import { fileRoutes } from './files/file-routes'
 import { describeApi } from './open-api'
 import { batchRoutes } from './routes/batch-routes'
+import { browseRoutes } from './routes/browse-routes'
 import { clusterRoutes } from './routes/cluster-routes'
 import { consoleRoutes } from './routes/console-routes'
 import { counterRoutes } from './routes/counter-routes'
+import { itemChangeRoutes } from './routes/item-change-routes'
 import { itemRoutes } from './routes/item-routes'
 import { keyRoutes } from './routes/key-routes'
 import { keyspaceRoutes } from './routes/keyspace-routes'
+import { leaseRoutes } from './routes/lease-routes'
 import { listRoutes } from './routes/list-routes'
 import { sessionRoutes } from './routes/session-routes'
 import { sqlRoutes } from './routes/sql-routes'
@@ -19,15 +23,22 @@ import { tokenRoutes, userRoutes } from './routes/user-routes'
 import { watchRoutes } from './routes/watch-routes'
 
 /** All routes except those for health checks. */
-export function allRoutes(node: NodeContext, sql: () => SqlService): readonly Route[] {
+export function allRoutes(
+  node: NodeContext,
+  sql: () => SqlService,
+  redis: RespGateway,
+): readonly Route[] {
   const services = new HttpServices(node)
   // All answers share one copy, because callers without a login may leave many of them unread.
   let description: Buffer | undefined
   const routes: Route[] = [
     ...keyRoutes(services),
-    ...itemRoutes(services),
+    ...itemRoutes(services, redis),
+    ...itemChangeRoutes(services, redis),
     ...counterRoutes(services),
     ...listRoutes(services),
+    ...browseRoutes(services),
+    ...leaseRoutes(services),
     ...batchRoutes(services),
     ...clusterRoutes(services),
     ...keyspaceRoutes(services),

@@ -9,6 +9,7 @@ import {
 import { ConnectionSlot } from '../../cluster/access/user-quotas'
 import type { NodeContext } from '../../services/keys/node-context'
 import type { SqlService } from '../../services/sql/sql-service'
+import type { RespGateway } from '../redis/resp-gateway'
 import type { Api, Gate } from './api'
 import { AnonymousOutput } from './exchange/anonymous-output'
 import { HttpSession } from './exchange/http-session'
@@ -50,6 +51,7 @@ export class HttpGateway {
     clock: Clock,
     private readonly sql: () => SqlService,
     private readonly gate: Gate,
+    private readonly redis: RespGateway,
   ) {
     const options = { headerBytesMax: HEADER_BYTES_MAX, idleMs: node.settings.httpIdleMs }
     this.server = new HttpServer(
@@ -200,7 +202,7 @@ export class HttpGateway {
     // Loads the routes and the libraries that they need.
     const { Api } = require('./api') as typeof import('./api')
     const { allRoutes } = require('./all-routes') as typeof import('./all-routes')
-    return new Api(allRoutes(this.node, this.sql), this.node, this.gate)
+    return new Api(allRoutes(this.node, this.sql, this.redis), this.node, this.gate)
   }
 }
 

@@ -92,8 +92,8 @@ function smallPage(found: FoundValue): ItemsAnswer {
   return { found: describe(found, sizeOfSmall(page)), page, isChanged: false }
 }
 
-/** @throws CassioError CASSIO_CORRUPT. */
-function sizeOfSmall(value: Buffer): CollectionSize {
+/** The size of a collection that is stored as one value. @throws CassioError CASSIO_CORRUPT. */
+export function sizeOfSmall(value: Buffer): CollectionSize {
   try {
     const items = new StoredItems(DataType.list, value)
     const { type, count, dataAt } = items

@@ -21,6 +21,8 @@ import { type CollectionReader, cellOf, headerIn } from './collection-reader'
 export interface ScanTerms {
   readonly level: ConsistencyCode
   readonly keysOnly: boolean
+  /** See `ScanParams`. */
+  readonly omitsLarge?: boolean
   /** Undefined if the scan goes by key. */
   readonly partitionBits: number | undefined
   readonly deadlineMs: number
@@ -49,7 +51,7 @@ export async function withoutHeaders(
     for (const cell of all) if (isHeader(cell)) setCellKind(cell, 0, ValueKind.dataType)
     return page
   }
-  const kept = all.slice(0, countFitting(reader, all))
+  const kept = terms.omitsLarge ? all : all.slice(0, countFitting(reader, all))
   const read = await Promise.all(
     kept.map((cell) => (isHeader(cell) ? assemble(reader, cell, terms) : cell)),
   )
@@ -89,8 +91,9 @@ function countFitting(reader: CollectionReader, cells: readonly Buffer[]): numbe
 async function assemble(
   reader: CollectionReader,
   cell: Buffer,
-  { level, deadlineMs }: ScanTerms,
+  { level, deadlineMs, omitsLarge }: ScanTerms,
 ): Promise<Buffer | undefined> {
+  if (omitsLarge) return omittedCell(cell)
   const key = cellKey(cell, 0)
   try {
     const found = await reader.assemble(key, headerIn(cell, 0), level, deadlineMs)

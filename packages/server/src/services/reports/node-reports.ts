@@ -92,6 +92,7 @@ const UNKNOWN: { readonly [Name in keyof NodeTraffic]: null } = Object.freeze({
   keys: null,
   dataBytes: null,
   memoryBytes: null,
+  residentBytes: null,
 })
 
 /** What a node reports about itself and the cluster to clients and operators. */
@@ -196,6 +197,7 @@ export class NodeReports {
       keys,
       dataBytes: cellBytes,
       memoryBytes,
+      residentBytes: this.parts.ports.usage?.residentBytes() ?? null,
     }
   }
 

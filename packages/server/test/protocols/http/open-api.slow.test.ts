@@ -26,6 +26,13 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   ['get', '/v1/keys/{key}', 200],
   ['get', '/v1/keys', 200],
   ['get', '/v1/items/{key}', 200],
+  ['post', '/v1/items/{key}', 200, '{"commands":[{"run":["RPUSH","b"]}]}'],
+  ['post', '/v1/items/{key}', 409, '{"commands":[{"run":["LINDEX",0],"expect":"b"}]}'],
+  ['get', '/v1/groups/{key}', 200],
+  ['get', '/v1/browse', 200],
+  ['get', '/v1/usage', 200],
+  ['get', '/v1/leases', 200],
+  ['get', '/v1/slow-requests', 200],
   ['get', '/v1/watch', 200, '', { 'Cassio-Timeout': '1s' }],
   ['post', '/v1/batch', 200, '{"do":"get","key":"k"}'],
   ['put', '/v1/schema', 200, 'CREATE TABLE t (id INTEGER PRIMARY KEY) STRICT'],
@@ -123,10 +130,14 @@ describe('http: description', () => {
 
       ajv.addSchema({ $id: 'api', components: api.components })
       // What was made last is asked for by the place that the answer gave it.
-      const places = new Map([['/v1/items', '/v1/items/list']])
+      const places = new Map([
+        ['/v1/items', '/v1/items/list'],
+        ['/v1/groups', '/v1/groups/stream'],
+      ])
       const redis = await RespClient.dial(cluster)
       await cluster.run(redis.ask('AUTH', 'x'))
       await cluster.run(redis.ask('RPUSH', 'list', 'a'))
+      await cluster.run(redis.ask('XGROUP', 'CREATE', 'stream', 'g', '0', 'MKSTREAM'))
       for (const [method, path, status, body = '', headers = {}] of QUESTIONS) {
         const place = places.get(path.replace('/{key}', '')) ?? path.replace('{key}', 'k')
         const url = (path.endsWith('{key}') ? place : path)

@@ -36,7 +36,7 @@ function lineFor(name: string): string {
     .replace('{id}', 'f'.repeat(32))
   if (line === 'GET /v1/watch') return `${line}?key=${FOREIGN}&timeout=1s`
   if (line === 'POST /v1/tokens') return `${line}?user=other`
-  return line === 'GET /v1/keys' ? `${line}?prefix=foreign/` : line
+  return /^GET \/v1\/(keys|browse|usage)$/.test(line) ? `${line}?prefix=foreign/` : line
 }
 
 /** Sends requests to all routes except the console's page, which needs a build. */
@@ -74,7 +74,7 @@ describe('http: permissions', () => {
   test('http: the table of permissions: a row for each route, and no other', () => {
     const node = { settings: { memory: { limits: {} } }, transport: {} } as NodeContext
     const routes = [
-      ...allRoutes(node, () => null!).map(nameOf),
+      ...allRoutes(node, () => null!, null!).map(nameOf),
       ...HEALTH_PATHS.map((path) => `GET ${path}`),
     ]
     expect([...NAMES].sort()).toEqual(routes.sort())
@@ -92,7 +92,7 @@ describe('http: permissions', () => {
       await storeForeign(send)
       expect(await sweepAll()).toEqual(before)
       const open = NAMES.filter((name) => ROUTE_NEEDS[name] === 'anyone')
-      const byLogin = ['GET /v1/placement', 'GET /v1/keyspaces']
+      const byLogin = ['GET /v1/placement', 'GET /v1/keyspaces', 'GET /v1/leases']
       const refused = NAMES.filter((name) => ![...open, ...byLogin].includes(name))
       expect(namesWith(before[0]!, 403)).toEqual(refused)
       for (const name of refused) expect(jsonOf(before[0]![name]!).code).toBe('CASSIO_FORBIDDEN')

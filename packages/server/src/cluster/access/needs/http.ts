@@ -20,12 +20,19 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'PUT /v1/keys/{key...}': 'write',
   'DELETE /v1/keys/{key...}': 'write',
   'GET /v1/items/{key...}': 'read',
+  // Commands that read, or that expect a reply, also need 'read'.
+  'POST /v1/items/{key...}': 'write',
+  'GET /v1/groups/{key...}': 'read',
   'POST /v1/counters/{key...}': 'update',
   'GET /v1/where/{key...}': 'read',
   'GET /v1/explain/{key...}': 'read',
-  // These two are limited to the keys that the caller may read.
+  // These four are limited to the keys that the caller may read.
   'GET /v1/keys': 'read',
+  'GET /v1/browse': 'read',
+  'GET /v1/usage': 'read',
   'GET /v1/watch': 'read',
+  // It leaves out the leases that have a name or a key which the caller may not write.
+  'GET /v1/leases': 'login',
   // Lines that set or delete need 'write' instead.
   'POST /v1/batch': 'read',
 
@@ -47,8 +54,9 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'POST /v1/repair': 'members',
   'DELETE /v1/repair': 'members',
   'GET /v1/traffic': 'metrics',
-  // It shows only keys that the caller may read.
+  // These two show only keys that the caller may read.
   'GET /v1/hot-keys': 'metrics',
+  'GET /v1/slow-requests': 'metrics',
   'GET /metrics': 'metrics',
 
   'GET /v1/keyspaces': 'login',

@@ -1,4 +1,6 @@
 import {
+  type CollectionType,
+  type ConsistencyCode,
   consistencyName,
   decodeItems,
   formatStamp,
@@ -7,10 +9,14 @@ import {
   PAGE_ITEMS_DEFAULT,
   PAGE_ITEMS_MAX,
 } from '@cassiopeia/protocol'
+import { ItemCommands } from '../../redis/commands/item-commands'
+import type { RespGateway } from '../../redis/resp-gateway'
+import { invalid } from '../exchange/json-body'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
+import { decodedReply } from './item-change-routes'
 
 const PAGE = Object.freeze({
   type: 'object',
@@ -33,8 +39,31 @@ const PAGE = Object.freeze({
   },
 })
 
-/** `/v1/items/{key}`: hashes, lists, sets, sorted sets and streams, in pages. */
-export function itemRoutes(services: HttpServices): readonly Route[] {
+const GROUPS = Object.freeze({
+  type: 'object',
+  required: ['groups'],
+  properties: {
+    groups: {
+      type: 'array',
+      items: {
+        type: 'object',
+        description:
+          'The fields of XINFO GROUPS: name, consumers, pending, last-delivered-id, entries-read and lag.',
+      },
+    },
+  },
+})
+
+/** The command that finds one item of each type. */
+const FINDERS = Object.freeze({
+  hash: 'HGET',
+  list: 'LINDEX',
+  set: 'SISMEMBER',
+  sortedSet: 'ZSCORE',
+})
+
+/** Reads hashes, lists, sets, sorted sets and streams in pages, and the groups of streams. */
+export function itemRoutes(services: HttpServices, redis: RespGateway): readonly Route[] {
   const { node } = services
   const get = route({
     method: 'GET',
@@ -49,6 +78,10 @@ export function itemRoutes(services: HttpServices): readonly Route[] {
         max: PAGE_ITEMS_MAX,
         doc: `How many items are wanted. Default ${PAGE_ITEMS_DEFAULT}. A page ends early at 1 MiB. A collection that is stored as one value is one page.`,
       },
+      item: {
+        type: 'key',
+        doc: 'Returns only this field of a hash, this member of a set or sorted set, or the element of a list with this index.',
+      },
       json: JSON_FORM,
       consistency: LEVEL,
       timeout: TIMEOUT,
@@ -59,12 +92,13 @@ export function itemRoutes(services: HttpServices): readonly Route[] {
       404: { doc: 'The key has no value.' },
     },
     async run(exchange, parameters) {
-      const { from, limit = PAGE_ITEMS_DEFAULT, consistency } = parameters
+      const { from, limit = PAGE_ITEMS_DEFAULT, item } = parameters
+      const level = levelOf(exchange, parameters.consistency)
       // An empty cursor means the beginning: clients that read pages in a loop begin with it.
       const params: ItemsParams = {
         key: keyIn(exchange),
-        level: consistencyName(levelOf(exchange, consistency)),
-        limit,
+        level: consistencyName(level),
+        limit: item === undefined ? limit : 1,
         ...(from && { cursor: from }),
       }
       const deadlineMs = services.deadlineMs(parameters.timeout)
@@ -74,11 +108,51 @@ export function itemRoutes(services: HttpServices): readonly Route[] {
         throw new HttpProblem(404, 'the key has no value')
       }
       const json = jsonForm(parameters.json)
-      const body = `${json.write(bodyOf(answer, json))}\n`
+      let page = bodyOf(answer, json)
+      if (item !== undefined && answer.found !== undefined) {
+        const commands = new ItemCommands(redis, params.key)
+        const items = await findItem(commands, answer.found.type, item, level, deadlineMs)
+        const { found, isChanged } = answer
+        page = { ...bodyOf({ found, isChanged }, json), items: json.ofDecoded(items) }
+      }
+      const body = `${json.write(page)}\n`
       exchange.send(200, { 'Content-Type': 'application/json' }, body)
     },
   })
-  return [get]
+  const groups = route({
+    method: 'GET',
+    path: '/v1/groups/{key...}',
+    summary: 'Returns the consumer groups of a stream',
+    parameters: { keyspace: KEYSPACE, consistency: LEVEL, timeout: TIMEOUT },
+    answers: {
+      200: { doc: 'The groups, by name.', content: { 'application/json': GROUPS } },
+      400: { doc: 'The key has no stream.' },
+    },
+    async run(exchange, { consistency, timeout }) {
+      const commands = new ItemCommands(redis, keyIn(exchange))
+      const read = () =>
+        commands.groups(levelOf(exchange, consistency), services.deadlineMs(timeout))
+      const found = await services.readPage(exchange, read)
+      const all = found.map((group) => ({ ...group, name: decodedReply(group.name!) }))
+      exchange.sendJson(200, { groups: jsonForm().ofDecoded(all) })
+    },
+  })
+  return [get, groups]
+}
+
+/** Returns the items of a page that has only this one; none if it does not exist. */
+async function findItem(
+  commands: ItemCommands,
+  type: CollectionType,
+  item: Buffer,
+  level: ConsistencyCode,
+  deadlineMs: number,
+): Promise<unknown[]> {
+  if (type === 'stream') throw invalid('a stream is read in pages only, without item')
+  const reply = await commands.read({ name: FINDERS[type], args: [item] }, level, deadlineMs)
+  if (type === 'set') return reply === 1 ? [decodedReply(item)] : []
+  if (reply === null) return []
+  return [type === 'list' ? decodedReply(reply) : [decodedReply(item), decodedReply(reply)]]
 }
 
 function bodyOf({ found, page, next, isChanged }: ItemsAnswer, json: JsonForm): object {

@@ -1,4 +1,10 @@
-import { DEFAULT_KEYSPACE, type HotKeysReport, keyNotation } from '@cassiopeia/protocol'
+import {
+  DEFAULT_KEYSPACE,
+  type HotKeysReport,
+  keyNotation,
+  keyspaceIdOfKey,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { EXPOSITION_TYPE } from '../../../services/reports/exposition'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE } from '../exchange/services'
@@ -62,6 +68,31 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
     }),
     route({
       method: 'GET',
+      path: '/v1/slow-requests',
+      summary: "Returns the latest slow requests of this node's clients, as SLOWLOG does",
+      parameters: {},
+      answers: {
+        200: { doc: 'The latest request first.', content: { 'application/json': SLOW_REQUESTS } },
+      },
+      run(exchange) {
+        const { coordinator, keyspace } = services.node
+        const { list, limitMs } = coordinator.shared.slow
+        const names = new Map(keyspace.all().map(({ id, name }) => [id, name]))
+        const keyFields = (key: Buffer | undefined) => {
+          if (key === undefined || !exchange.login.permissions.mayRead(key)) return undefined
+          const name = names.get(keyspaceIdOfKey(key))
+          return name && { keyspace: name, key: keyNotation(withoutKeyspace(key)) }
+        }
+        exchange.sendJson(200, {
+          limitMs: Number.isFinite(limitMs) ? limitMs : null,
+          requests: list.map(({ key, atMs, ...rest }) => {
+            return { ...rest, atMs: Math.floor(atMs), ...keyFields(key) }
+          }),
+        })
+      },
+    }),
+    route({
+      method: 'GET',
       path: '/metrics',
       summary: "Returns this node's metrics for Prometheus",
       parameters: {},
@@ -93,6 +124,7 @@ const FIGURES = {
   keys: COUNT,
   dataBytes: COUNT,
   memoryBytes: COUNT,
+  residentBytes: COUNT,
 } as const
 const HOT_KEYS = {
   type: 'object',
@@ -112,6 +144,33 @@ const HOT_KEYS = {
           keyBytes: { type: 'integer' },
           reads: { type: 'integer' },
           writes: { type: 'integer' },
+        },
+      },
+    },
+  },
+} as const
+const SLOW_REQUESTS = {
+  type: 'object',
+  required: ['limitMs', 'requests'],
+  properties: {
+    limitMs: { ...MS, description: 'The option slowRequestMs; null if nothing is logged.' },
+    requests: {
+      type: 'array',
+      items: {
+        type: 'object',
+        required: ['id', 'atMs', 'tookMs', 'verb', 'level', 'outcome'],
+        properties: {
+          id: { type: 'integer' },
+          atMs: { type: 'integer' },
+          tookMs: { type: 'number' },
+          verb: TEXT,
+          level: TEXT,
+          outcome: TEXT,
+          keyspace: TEXT,
+          key: {
+            description:
+              'Text, or {"$bytes": BASE64}; only the beginning of a long key. Absent unless the request had one key, which the caller may read.',
+          },
         },
       },
     },

@@ -39,11 +39,7 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
   groups: {
     arity: 3,
     summary: 'Returns information about the groups of a stream.',
-    plan: () =>
-      describing((stream) => {
-        const facts = factsOf(stream)
-        return stream.groups().map((group) => groupInfo(facts, group))
-      }),
+    plan: describingGroups,
   },
   consumers: {
     arity: 4,
@@ -69,6 +65,14 @@ export const STREAM_INFO_COMMANDS: readonly CommandSpec[] = [
     summary: 'Returns information about a stream, its groups and their consumers.',
   }),
 ]
+
+/** The operation of XINFO GROUPS. */
+export function describingGroups(): KeyOperation<Reply> {
+  return describing((stream) => {
+    const facts = factsOf(stream)
+    return stream.groups().map((group) => groupInfo(facts, group))
+  })
+}
 
 function describing(describe: (stream: Stream) => Reply): KeyOperation<Reply> {
   return readingStream((present) => {
