@@ -302,7 +302,7 @@ describeWithChromium('console', () => {
     const released = new Promise<void>((resolve) => {
       release = resolve
     })
-    await page.route('**/v1/keys?*', (route) => released.then(() => route.continue()))
+    await page.route('**/v1/browse?*', (route) => released.then(() => route.continue()))
     await page.getByRole('button', { name: 'Next' }).click()
     await page.getByRole('button', { name: 'Next' }).click()
     expect(await page.getByText(/^Keys \d+ to/).innerText()).toBe('Keys 1 to 50')

@@ -140,7 +140,7 @@ describeWithChromium('console: users', () => {
       return Math.max(...middles) - Math.min(...middles) < 8 ? 'one row' : `rows at ${middles}`
     }
     const root = await logIn('', SECRET)
-    expect(await viewsOf(root)).toHaveLength(8)
+    expect(await viewsOf(root)).toHaveLength(9)
     expect(await rowsOf(root)).toBe('one row')
     const name = 'reporting-service-of-the-second-datacentre'
     await addUser(name, { kind: 'read', prefix: '' }, { kind: 'metrics' }, { kind: 'files' })
@@ -155,9 +155,10 @@ describeWithChromium('console: users', () => {
       { kind: 'write-only', prefix: 'inbox/' },
     )
     const page = await logIn('ryan')
-    expect(await viewsOf(page)).toEqual(['Keys', 'Placement', 'Changes'])
+    expect(await viewsOf(page)).toEqual(['Keys', 'Placement', 'Changes', 'Locks'])
     const rows = page.getByRole('region', { name: 'Table of keys' }).getByRole('rowheader')
-    await rows.first().waitFor()
+    await page.getByLabel('Layout').selectOption('List by key')
+    await rows.getByText('orders/1').waitFor()
     expect(await rows.allInnerTexts()).toEqual(['orders/1', 'prices/1'])
     for (const [name, edits] of [
       ['prices/1', 0],

@@ -11,11 +11,12 @@ import { type Shortcut, Shortcuts } from './parts/shortcuts'
 import { ThemeChoice } from './parts/theme'
 import { usePoll } from './parts/use-poll'
 import { useSession } from './parts/use-session'
-import { covers, isReadOnly, type Permits, permitsByKeyspace, permitsOf } from './permits'
+import { isReadOnly, overlaps, type Permits, permitsByKeyspace, permitsOf } from './permits'
 import { ChangesView } from './views/changes-view'
 import { ClusterView } from './views/cluster-view'
 import { FilesView } from './views/files-view'
 import { KeysView, type Selection } from './views/keys-view'
+import { LocksView } from './views/locks-view'
 import { PlacementView } from './views/placement-view'
 import { ServicesView } from './views/services-view'
 import { SqlView } from './views/sql-view'
@@ -30,6 +31,7 @@ const VIEWS = {
   users: 'Users',
   sql: 'SQL',
   services: 'Services',
+  locks: 'Locks',
 }
 type View = keyof typeof VIEWS
 
@@ -52,11 +54,12 @@ function viewsFor(
     cluster: abilities.includes('metrics'),
     keys: inKeyspaces.length > 0,
     placement: inKeyspaces.some((each) => each.read.length > 0),
-    changes: read.length > 0,
+    changes: inKeyspaces.some((each) => each.read.length > 0),
     files: abilities.includes('read-files'),
     users: hasUsers && abilities.includes('users'),
-    sql: read.some((prefix) => covers([prefix], 'sql/') || covers(['sql/'], prefix)),
-    services: read.some((prefix) => covers([prefix], 'services/') || covers(['services/'], prefix)),
+    sql: overlaps(read, 'sql/'),
+    services: overlaps(read, 'services/'),
+    locks: inKeyspaces.length > 0,
   }
   return (Object.keys(VIEWS) as View[]).filter((view) => isShown[view])
 }
@@ -116,6 +119,7 @@ export function App() {
     setSelection({ key })
     location.hash = 'keys'
   }
+  const openChosenKey = (key: KeyName) => openKey(key, keyspace)
   const logOut = async () => {
     const answer = await ask('/v1/session', { method: 'DELETE' })
     if (answer.status === 200) {
@@ -211,8 +215,11 @@ export function App() {
                   onSelect={setPlaced}
                 />
               )}
+              {view === 'changes' && <ChangesView keyspaces={keyspaces} onKey={openChosenKey} />}
+              {view === 'locks' && isIn && (
+                <LocksView permits={keyPermits} keyspaces={keyspaces} onKey={openChosenKey} />
+              )}
             </ChosenKeyspace.Provider>
-            {view === 'changes' && <ChangesView onKey={openKey} />}
             {view === 'files' && <FilesView mayWrite={permits.abilities.includes('write-files')} />}
             {view === 'services' && isIn && <ServicesView onKey={openKey} />}
             {view === 'users' && isIn && <UsersView />}

@@ -45,6 +45,11 @@ export function covers(prefixes: readonly KeyName[], key: KeyName): boolean {
   return prefixes.some((prefix) => bytesOf(prefix).every((byte, i) => bytes[i] === byte))
 }
 
+/** Whether some key begins with both `prefix` and one of the prefixes. */
+export function overlaps(prefixes: readonly KeyName[], prefix: KeyName): boolean {
+  return covers(prefixes, prefix) || prefixes.some((each) => covers([prefix], each))
+}
+
 function bytesOf(key: KeyName): Uint8Array {
   if (typeof key === 'string') return new TextEncoder().encode(key)
   return Uint8Array.from(atob(key.$bytes), (character) => character.charCodeAt(0))

@@ -7,13 +7,22 @@ export interface RequestOptions {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE'
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: BodyInit
+  /** Whether a POST changes data. PUT and DELETE always do. */
+  readonly isWrite?: boolean
+  /** Whether the caller sends the request again by itself if the node does not answer. */
+  readonly isRepeated?: boolean
   /** Stops waiting for an answer that is no longer needed. */
   readonly signal?: AbortSignal
 }
 
 /** Sends a request to the node that served the page. @throws Problem, or the reason of `signal`. */
 export async function ask(path: string, options: RequestOptions = {}): Promise<Response> {
-  const { signal, ...others } = options
+  const {
+    signal,
+    isRepeated,
+    isWrite = /PUT|DELETE/.test(options.method ?? ''),
+    ...others
+  } = options
   const deadline = AbortSignal.timeout(TIMEOUT_MS)
   const response = await fetch(path, {
     ...others,
@@ -21,8 +30,7 @@ export async function ask(path: string, options: RequestOptions = {}): Promise<R
     signal: signal === undefined ? deadline : AbortSignal.any([signal, deadline]),
   }).catch((cause: unknown) => {
     if (signal?.aborted) throw cause
-    const isWrite = others.method === 'PUT' || others.method === 'DELETE'
-    const advice = isWrite ? undefined : 'The page keeps trying.'
+    const advice = isWrite ? undefined : isRepeated ? 'The page keeps trying.' : 'Try again.'
     throw new Problem(0, 'this node does not answer', advice, undefined, isWrite)
   })
   if (response.ok) return response

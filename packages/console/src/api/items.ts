@@ -1,7 +1,8 @@
-import { askJson } from './ask'
+import { ask, askJson } from './ask'
 import type { Collection } from './collection'
 import { escapeKey, type KeyName } from './key-name'
 import { inKeyspace } from './keyspace'
+import type { Problem } from './problem'
 
 /** The answer to `GET /v1/items/{key}`. */
 export interface ItemsPage {
@@ -10,6 +11,8 @@ export interface ItemsPage {
   readonly stamp?: string
   readonly expiresAtMs?: number
   readonly items: readonly unknown[]
+  /** Whether the key has changed since the first page. */
+  readonly changed: boolean
   /** Absent in the last page. */
   readonly cursor?: string
 }
@@ -24,4 +27,55 @@ export function readItems(
 ): Promise<ItemsPage> {
   const query = `limit=${limit}${from === '' ? '' : `&from=${from}`}`
   return askJson(inKeyspace(keyspace, `/v1/items/${escapeKey(key)}?${query}`), signal && { signal })
+}
+
+/** @returns a page with only this field, member or index, or without items. @throws Problem. */
+export function findItem(
+  keyspace: string,
+  key: KeyName,
+  item: KeyName,
+  signal?: AbortSignal,
+): Promise<ItemsPage> {
+  const path = `/v1/items/${escapeKey(key)}?item=${escapeKey(item)}`
+  return askJson(inKeyspace(keyspace, path), signal && { signal })
+}
+
+/** A Redis command without its key, and the reply that it must have. */
+export interface ItemCommand {
+  readonly run: readonly (KeyName | number)[]
+  readonly expect?: unknown
+}
+
+/** Runs the commands atomically. @throws Problem, with `isConflict` for an unexpected reply. */
+export async function changeItems(
+  keyspace: string,
+  key: KeyName,
+  commands: readonly ItemCommand[],
+): Promise<void> {
+  const path = inKeyspace(keyspace, `/v1/items/${escapeKey(key)}`)
+  const headers = { 'Content-Type': 'application/json' }
+  await ask(path, { method: 'POST', headers, body: JSON.stringify({ commands }), isWrite: true })
+}
+
+export function isConflict({ status, code }: Problem): boolean {
+  return status === 409 && code === undefined
+}
+
+/** A consumer group, as XINFO GROUPS describes it. */
+export interface StreamGroup {
+  readonly name: KeyName
+  readonly consumers: number
+  readonly pending: number
+  readonly 'last-delivered-id': string
+  /** Null if it is unknown, as after deletes in the middle of the stream. */
+  readonly lag: number | null
+}
+
+export async function readGroups(
+  keyspace: string,
+  key: KeyName,
+  signal: AbortSignal,
+): Promise<readonly StreamGroup[]> {
+  const path = inKeyspace(keyspace, `/v1/groups/${escapeKey(key)}`)
+  return (await askJson<{ groups: readonly StreamGroup[] }>(path, { signal })).groups
 }

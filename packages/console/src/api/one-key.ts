@@ -20,7 +20,7 @@ export interface KeyValue {
    */
   readonly etag: string
   readonly expiresAtMs: number | undefined
-  /** Set if the value is a collection that can only be read in pages. `text` describes it then. */
+  /** Set if the value is a collection, which is read in pages. `text` describes it then. */
   readonly collection?: Collection
 }
 
@@ -30,10 +30,11 @@ export function readKey(
   key: KeyName,
   signal?: AbortSignal,
 ): Promise<KeyValue | undefined> {
-  return readWhole(keyspace, key, signal)
+  // Collections are asked for first, because reading one as a whole value may take seconds.
+  return readSize(keyspace, key, signal)
     .catch((problem: unknown) => {
-      if (problem instanceof Problem && problem.status === 413)
-        return readSize(keyspace, key, signal)
+      const isPlain = problem instanceof Problem && problem.status === 400
+      if (isPlain) return readWhole(keyspace, key, signal)
       throw problem
     })
     .catch((problem: unknown) => {
@@ -54,11 +55,20 @@ async function readSize(
   return { kind: 'dataType', form: 'text', text: `${kind}, ${text}`, ...known }
 }
 
-async function readWhole(keyspace: string, key: KeyName, signal?: AbortSignal): Promise<KeyValue> {
+async function readWhole(
+  keyspace: string,
+  key: KeyName,
+  signal?: AbortSignal,
+): Promise<KeyValue | undefined> {
   const response = await ask(
     inKeyspace(keyspace, `/v1/keys/${escapeKey(key)}`),
     signal && { signal },
   )
+  // The key may have become a collection since `readSize` was refused.
+  if (response.headers.get('cassio-kind') === 'dataType') {
+    await response.body?.cancel()
+    return readSize(keyspace, key, signal)
+  }
   const bytes = new Uint8Array(await response.arrayBuffer())
   const expires = response.headers.get('cassio-expires-at-ms')
   return {
@@ -87,7 +97,7 @@ function indent(json: string): string {
   return JSON.stringify(value) === json.trim() ? JSON.stringify(value, undefined, 2) : json.trim()
 }
 
-function toBase64(bytes: Uint8Array): string {
+export function toBase64(bytes: Uint8Array): string {
   let characters = ''
   for (let at = 0; at < bytes.length; at += 8_192) {
     characters += String.fromCharCode(...bytes.subarray(at, at + 8_192))
@@ -144,7 +154,7 @@ export async function deleteKey(keyspace: string, key: KeyName, seen: string): P
 }
 
 /** @throws Problem when `text` is not Base64. */
-function fromBase64(text: string): Uint8Array<ArrayBuffer> {
+export function fromBase64(text: string): Uint8Array<ArrayBuffer> {
   try {
     return Uint8Array.from(atob(text.trim()), (character) => character.charCodeAt(0))
   } catch {

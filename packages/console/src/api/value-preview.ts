@@ -14,6 +14,9 @@ export interface Preview {
 
 /** This many fit on the widest page; the stylesheet cuts off the rest. */
 const BYTES_SHOWN = 64
+/** The format of streams with consumer groups, and where their head has the number of these. */
+const GROUPS_VERSION = 2
+const STREAM_GROUPS_AT = 40
 const TYPES = ['hash', 'list', 'set', 'sortedSet', 'stream'] as const
 
 /** A value on one line of a list, shortened to `lengthMax` characters. */
@@ -46,12 +49,13 @@ function describe(value: unknown): Preview {
 function describeItems(bytes: string): Preview {
   const type = TYPES[bytes.charCodeAt(1) - 1]
   if (type === undefined) return { kind: 'bytes', text: hexOf(bytes) }
-  const items = Array.from(bytes.slice(4, 8)).reduce(
-    (sum, byte) => sum * 256 + byte.charCodeAt(0),
-    0,
-  )
-  // A hash has two items for each field; a stream has one item besides its entries.
-  const count = type === 'hash' ? items / 2 : type === 'stream' ? items - 1 : items
+  const numberAt = (at: number) =>
+    Array.from(bytes.slice(at, at + 4)).reduce((sum, byte) => sum * 256 + byte.charCodeAt(0), 0)
+  const items = numberAt(4)
+  const headAt = 8 + items * bytes.charCodeAt(2)
+  const groups = bytes.charCodeAt(0) === GROUPS_VERSION ? numberAt(headAt + STREAM_GROUPS_AT) : 0
+  // A hash has two items for each field. A stream's items are its head, entries and groups.
+  const count = type === 'hash' ? items / 2 : type === 'stream' ? items - 1 - groups : items
   return previewOfCollection({ type, count })
 }
 

@@ -23,6 +23,8 @@ export interface MemberTraffic {
   readonly keys: number | null
   readonly dataBytes: number | null
   readonly memoryBytes: number | null
+  /** The memory of its process. Nodes of earlier releases do not report it. */
+  readonly residentBytes?: number | null
 }
 
 export interface Traffic {

@@ -38,7 +38,7 @@ async function pollLoop<Answer>(
   while (!signal.aborted) {
     await untilVisible(signal)
     try {
-      const answer = await askJson<Answer>(path, { signal })
+      const answer = await askJson<Answer>(path, { signal, isRepeated: true })
       if (!signal.aborted) onResult({ answer })
     } catch (error) {
       if (signal.aborted) return

@@ -6,6 +6,7 @@ import { previewOf, previewOfCollection } from '../api/value-preview'
 import { watchKeys } from '../api/watch'
 import { addToLog, EMPTY_LOG, type Reported } from '../changes-log'
 import { formatTime, plural, stampMs } from '../format'
+import { KeyspaceChoice, type KeyspaceChoiceProps, useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote, sentence } from '../parts/problem-note'
 
 /**
@@ -14,8 +15,14 @@ import { ProblemNote, sentence } from '../parts/problem-note'
  */
 const SHOWN_EVERY_MS = 250
 
+interface ChangesViewProps {
+  readonly keyspaces: KeyspaceChoiceProps
+  readonly onKey: (key: KeyName) => void
+}
+
 /** Shows changes to keys as they happen. */
-export function ChangesView({ onKey }: { readonly onKey: (key: KeyName) => void }) {
+export function ChangesView({ keyspaces, onKey }: ChangesViewProps) {
+  const keyspace = useKeyspace()
   const [draft, setDraft] = useState('')
   const [prefix, setPrefix] = useState<string>()
   const [state, setState] = useState<'connecting' | 'open' | 'broken'>('connecting')
@@ -48,6 +55,7 @@ export function ChangesView({ onKey }: { readonly onKey: (key: KeyName) => void 
           setPrefix(undefined)
         },
       },
+      keyspace,
     )
     return () => {
       end()
@@ -70,6 +78,7 @@ export function ChangesView({ onKey }: { readonly onKey: (key: KeyName) => void 
       <h1>Changes</h1>
       <p class="lead">Each change to a key, as it happens.</p>
       <form class="tools" onSubmit={start}>
+        <KeyspaceChoice {...keyspaces} />
         <label>
           Keys that begin with
           <input

@@ -12,6 +12,7 @@ import { KeyspacesTable } from './keyspaces-table'
 import { MembersTable } from './members-table'
 import { Moves } from './moves'
 import { Repair } from './repair'
+import { SlowLog } from './slow-log'
 import { TrafficCharts } from './traffic-charts'
 
 interface ClusterViewProps {
@@ -75,6 +76,7 @@ export function ClusterView({ status, traffic, theme, onKey }: ClusterViewProps)
         <Moves move={answer.move ?? null} />
         <Repair status={answer} />
       </div>
+      <SlowLog />
       <Encryption status={answer} />
     </>
   )

@@ -1,16 +1,19 @@
+import type { LockLine } from '@cassiopeia/protocol'
+import type { Entry, KeyEntry } from '../api/browse'
 import { escapeKey, isSameKey, type KeyName, showKey } from '../api/key-name'
-import type { KeyLine } from '../api/keys'
-import { previewOf, previewOfCollection } from '../api/value-preview'
-import { formatTime, NONE, stampMs } from '../format'
+import { type Preview, previewOf, previewOfCollection } from '../api/value-preview'
+import { formatBytes, formatTime, NONE, stampMs } from '../format'
+import { describeLock } from '../lock-holders'
 import { ScrollBox } from '../parts/scroll-box'
 
 interface KeyListProps {
-  readonly lines: readonly KeyLine[]
+  readonly entries: readonly Entry[]
   readonly selected: KeyName | undefined
   readonly onSelect: (key: KeyName) => void
+  readonly onFolder: (prefix: KeyName) => void
 }
 
-export function KeyList({ lines, selected, onSelect }: KeyListProps) {
+export function KeyList({ entries, selected, onSelect, onFolder }: KeyListProps) {
   return (
     <ScrollBox label="Table of keys">
       <table class="key-list">
@@ -18,15 +21,36 @@ export function KeyList({ lines, selected, onSelect }: KeyListProps) {
           <tr>
             <th scope="col">Key</th>
             <th scope="col">Value</th>
+            <th scope="col" class="number">
+              Size
+            </th>
             <th scope="col">Written</th>
             <th scope="col">Expires</th>
           </tr>
         </thead>
         <tbody onKeyDown={moveFocus}>
-          {lines.map(({ key, value, collection, stamp, expiresAtMs }) => {
-            const { kind, text } = collection
-              ? previewOfCollection(collection)
-              : previewOf(value ?? null)
+          {entries.map((entry) => {
+            if ('folder' in entry) {
+              return (
+                <tr key={escapeKey(entry.folder)}>
+                  <th scope="row">
+                    <button
+                      type="button"
+                      class="plain key folder"
+                      onClick={() => onFolder(entry.folder)}
+                    >
+                      {showKey(entry.folder)}
+                    </button>
+                  </th>
+                  <td class="quiet">folder</td>
+                  <td />
+                  <td />
+                  <td />
+                </tr>
+              )
+            }
+            const { key, bytes, stamp, expiresAtMs } = entry
+            const { kind, text } = previewOfEntry(entry)
             const isSelected = isSameKey(key, selected)
             return (
               <tr key={escapeKey(key)} class={isSelected ? 'selected' : ''}>
@@ -41,15 +65,12 @@ export function KeyList({ lines, selected, onSelect }: KeyListProps) {
                   </button>
                 </th>
                 <td>
-                  {value === undefined && collection === undefined ? (
-                    <span class="quiet">large: open the key to see it</span>
-                  ) : (
-                    <span class="preview">
-                      {kind !== 'text' && <span class="kind">{kind}</span>}
-                      <span class="key">{text}</span>
-                    </span>
-                  )}
+                  <span class="preview">
+                    {kind !== 'text' && <span class="kind">{kind}</span>}
+                    <span class="key">{text}</span>
+                  </span>
                 </td>
+                <td class="number">{formatBytes(bytes)}</td>
                 <td class="time">{formatTime(stampMs(stamp))}</td>
                 <td class="time">{expiresAtMs === undefined ? NONE : formatTime(expiresAtMs)}</td>
               </tr>
@@ -59,6 +80,11 @@ export function KeyList({ lines, selected, onSelect }: KeyListProps) {
       </table>
     </ScrollBox>
   )
+}
+
+function previewOfEntry({ type, value, collection }: KeyEntry): Preview {
+  if (type === 'lock') return { kind: 'lock', text: describeLock(value as LockLine) }
+  return collection === undefined ? previewOf(value) : previewOfCollection(collection)
 }
 
 /** The up and down arrows move through the keys, like Tab. */

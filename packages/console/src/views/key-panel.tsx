@@ -8,10 +8,11 @@ import { ProblemNote } from '../parts/problem-note'
 import { useAnswer } from '../parts/use-answer'
 import { useChange } from '../parts/use-change'
 import { ValueText } from '../parts/value-text'
-import { CollectionPages } from './collection-pages'
+import { CollectionItems } from './collection-items'
 import { DeleteDialog } from './delete-dialog'
 import { KeyEditor } from './key-editor'
 import { Replicas } from './replicas'
+import { StreamGroups } from './stream-groups'
 
 interface KeyPanelProps {
   readonly name: KeyName
@@ -22,11 +23,6 @@ interface KeyPanelProps {
 }
 
 const FORMS = { text: 'Text', json: 'JSON', bytes: 'Bytes' } as const
-/**
- * A hash, list, set, sorted set or stream of Redis. The console shows these as JSON, but cannot
- * write them.
- */
-const DATA_TYPE = 'dataType'
 
 /** One key: its value, the actions on it, and each replica's version. */
 export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: KeyPanelProps) {
@@ -78,16 +74,19 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
       )}
       {answer !== undefined && work !== 'edit' && (
         <>
-          <ValueText value={answer} />
+          {answer.collection === undefined && <ValueText value={answer} />}
+          <Facts value={answer} />
           {answer.collection !== undefined && (
-            <CollectionPages
-              key={id}
+            <CollectionItems
+              key={answer.collection.type}
               name={name}
-              type={answer.collection.type}
+              collection={answer.collection}
               etag={answer.etag}
+              mayWrite={mayWrite}
+              onChange={finish}
             />
           )}
-          <Facts value={answer} />
+          {answer.collection?.type === 'stream' && <StreamGroups name={name} etag={answer.etag} />}
         </>
       )}
       {answer !== undefined && work === 'edit' && (
@@ -134,14 +133,14 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
 }
 
 function Facts({ value }: { readonly value: KeyValue }) {
-  const { kind, form, text, bytes, etag, expiresAtMs } = value
+  const { collection, form, text, bytes, etag, expiresAtMs } = value
   const hasMixedEnds = form === 'text' && lineEndsOf(text) === 'mixed'
   return (
     <dl class="facts">
       <div>
         <dt>Kind</dt>
         <dd>
-          {kind === DATA_TYPE ? 'Redis data type: only Redis clients can change it' : FORMS[form]}
+          {collection === undefined ? FORMS[form] : text}
           {hasMixedEnds && ', with mixed line ends that browsers cannot edit'}
         </dd>
       </div>
@@ -165,6 +164,6 @@ function Facts({ value }: { readonly value: KeyValue }) {
   )
 }
 
-function isEditable({ kind, form, text }: KeyValue): boolean {
-  return kind !== DATA_TYPE && !(form === 'text' && lineEndsOf(text) === 'mixed')
+function isEditable({ collection, form, text }: KeyValue): boolean {
+  return collection === undefined && !(form === 'text' && lineEndsOf(text) === 'mixed')
 }

@@ -1,17 +1,16 @@
 import { useState } from 'preact/hooks'
-import { escapeKey, type KeyName } from '../api/key-name'
-import { type KeyQuery, listKeys } from '../api/keys'
-import { plural } from '../format'
+import type { KeyFilter, KeyType, Layout } from '../api/browse'
+import { escapeKey, type KeyName, showKey } from '../api/key-name'
+import { FolderPath } from '../parts/folder-path'
 import { KeyspaceChoice, type KeyspaceChoiceProps, useKeyspace } from '../parts/keyspace-choice'
 import { Prefixes } from '../parts/prefixes'
-import { ProblemNote } from '../parts/problem-note'
-import { useAnswer } from '../parts/use-answer'
-import { covers, type Permits } from '../permits'
-import { KeyEditor } from './key-editor'
-import { KeyList } from './key-list'
+import { covers, overlaps, type Permits } from '../permits'
+import { systemPrefixesBelow } from '../system-prefixes'
+import { DeletePrefixDialog } from './delete-prefix-dialog'
+import { FoundKeys } from './found-keys'
 import { KeyPanel } from './key-panel'
-
-const PAGE_KEYS = 50
+import { KeySizes } from './key-sizes'
+import { NewKey } from './new-key'
 
 export type Selection = { readonly key: KeyName } | 'new' | undefined
 
@@ -23,42 +22,55 @@ interface KeysViewProps {
   readonly onPlacement: (key: KeyName) => void
 }
 
-/** Lists all keys, page by page, with the selected one beside them. */
+const TYPES: Readonly<Record<KeyType, string>> = {
+  value: 'Plain value',
+  hash: 'Hash',
+  list: 'List',
+  set: 'Set',
+  sortedSet: 'Sorted set',
+  stream: 'Stream',
+  lock: 'Lock',
+}
+
+/** Shows keys as folders, as a list or by their sizes, with the selected one beside them. */
 export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement }: KeysViewProps) {
   const keyspace = useKeyspace()
   const [draft, setDraft] = useState('')
-  const [prefix, setPrefix] = useState('')
-  const [order, setOrder] = useState<KeyQuery['order']>('key')
-  /** The last key of each earlier page. */
-  const [before, setBefore] = useState<readonly KeyName[]>([])
-  const mayWrite = permits.write.length > 0
-  const after = before.at(-1)
-  // One key more than is shown tells whether there is another page.
-  const query = { keyspace, prefix, order, after, limit: PAGE_KEYS + 1 }
-  // A page stays while the next one loads, so its numbers and buttons follow its own query.
-  const loadPage = async (signal: AbortSignal) => {
-    return { found: await listKeys(query, signal), prefix, order, before }
+  const [prefix, setPrefix] = useState<KeyName>('')
+  const [type, setType] = useState<KeyType>()
+  const [layout, setLayout] = useState<Layout | 'sizes'>('folders')
+  const [isDeleting, setDeleting] = useState(false)
+  /** Counts the user's requests to read the keys again, and the changes of single keys. */
+  const [reloads, setReloads] = useState(0)
+  const [changes, setChanges] = useState(0)
+  const filter: KeyFilter = {
+    keyspace,
+    prefix,
+    type,
+    except: systemPrefixesBelow(keyspace, prefix),
   }
-  const { answer, problem, isPending, again } = useAnswer(
-    permits.read.length > 0 ? loadPage : undefined,
-    [prefix, order, before, permits],
-  )
-  const lines = answer?.found.slice(0, PAGE_KEYS) ?? []
-  const hasMore = (answer?.found.length ?? 0) > PAGE_KEYS
-  const earlier = answer?.before ?? []
-  const first = earlier.length * PAGE_KEYS + 1
-  const isOtherList = answer?.prefix !== prefix || answer.order !== order
+  const mayRead = permits.read.length > 0
+  const mayDelete = covers(permits.write, prefix) && overlaps(permits.read, prefix)
+  const reload = () => setReloads((last) => last + 1)
+  const noteChange = () => setChanges((last) => last + 1)
 
   const show = (event: Event) => {
     event.preventDefault()
-    setPrefix(draft)
-    setBefore([])
-    if (draft === prefix) again()
+    // A folder's name may be bytes, which the field only describes.
+    if (draft !== showKey(prefix)) setPrefix(draft)
+    reload()
+  }
+  const openFolder = (folder: KeyName) => {
+    setPrefix(folder)
+    setDraft(showKey(folder))
+    // The button that had the focus is about to go.
+    document.querySelector<HTMLElement>('.found')?.focus({ preventScroll: true })
   }
   const close = () => {
     onSelect(undefined)
     document.querySelector<HTMLElement>('.key-list [aria-current=true]')?.focus()
   }
+  const shared = { filter, onSelect: (key: KeyName) => onSelect({ key }), onFolder: openFolder }
 
   return (
     <>
@@ -81,89 +93,92 @@ export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement 
           />
         </label>
         <label>
-          Order
+          Type
           <select
-            value={order}
-            onChange={(event) => {
-              setOrder(event.currentTarget.value as KeyQuery['order'])
-              setBefore([])
-            }}
+            value={type ?? ''}
+            onChange={(event) => setType((event.currentTarget.value as KeyType) || undefined)}
           >
-            <option value="key">By key</option>
-            <option value="partition">As stored (faster)</option>
+            <option value="">Any</option>
+            {Object.entries(TYPES).map(([each, name]) => (
+              <option key={each} value={each}>
+                {name}
+              </option>
+            ))}
+          </select>
+        </label>
+        <label>
+          Layout
+          <select value={layout} onChange={(e) => setLayout(e.currentTarget.value as Layout)}>
+            <option value="folders">Folders</option>
+            <option value="sizes">Sizes</option>
+            <option value="key">List by key</option>
+            <option value="partition">List as stored</option>
           </select>
         </label>
         <button type="submit">Show</button>
-        {mayWrite && (
+        {permits.write.length > 0 && (
           <button type="button" class="main" onClick={() => onSelect('new')}>
             New key
           </button>
         )}
       </form>
       <div class={selection === undefined ? '' : 'beside'}>
-        <section aria-label="Keys found" aria-busy={isPending}>
-          {problem !== undefined && <ProblemNote problem={problem} />}
-          {answer !== undefined && lines.length === 0 && (
-            <p class="empty">
-              {answer.prefix === '' ? 'There are no keys yet.' : 'No key begins with this.'}
-              {mayWrite && answer.prefix === '' && ' “New key” creates the first one.'}
-            </p>
+        <div class="found" tabIndex={-1}>
+          {prefix !== '' && (
+            <div class="above">
+              <FolderPath prefix={prefix} onFolder={openFolder} />
+              {mayDelete && (
+                <button type="button" onClick={() => setDeleting(true)}>
+                  Delete these keys…
+                </button>
+              )}
+            </div>
           )}
-          {lines.length > 0 && (
-            <>
-              <KeyList
-                lines={lines}
+          {mayRead &&
+            (layout === 'sizes' ? (
+              // Measuring reads all keys, so a change of one key does not begin it again.
+              <KeySizes {...shared} round={reloads} />
+            ) : (
+              <FoundKeys
+                {...shared}
+                layout={layout}
+                permits={permits}
+                round={reloads + changes}
                 selected={typeof selection === 'object' ? selection.key : undefined}
-                onSelect={(key) => onSelect({ key })}
               />
-              <nav class="pages" aria-label="Pages of keys">
-                <button
-                  type="button"
-                  disabled={isOtherList || earlier.length === 0}
-                  onClick={() => setBefore(earlier.slice(0, -1))}
-                >
-                  Previous
-                </button>
-                <span role="status">
-                  {earlier.length === 0 && !hasMore
-                    ? plural(lines.length, 'key')
-                    : `Keys ${first} to ${first + lines.length - 1}`}
-                </span>
-                <button
-                  type="button"
-                  disabled={isOtherList || !hasMore}
-                  onClick={() => setBefore([...earlier, lines.at(-1)!.key])}
-                >
-                  Next
-                </button>
-              </nav>
-            </>
-          )}
-        </section>
+            ))}
+        </div>
         {selection === 'new' && (
-          <section class="panel" aria-label="New key">
-            <h2>New key</h2>
-            <KeyEditor
-              permits={permits}
-              onCancel={() => onSelect(undefined)}
-              onDone={(key) => {
-                again()
-                onSelect(covers(permits.read, key) ? { key } : undefined)
-              }}
-            />
-          </section>
+          <NewKey
+            permits={permits}
+            onCancel={() => onSelect(undefined)}
+            onDone={(key) => {
+              noteChange()
+              onSelect(covers(permits.read, key) ? { key } : undefined)
+            }}
+          />
         )}
         {typeof selection === 'object' && (
           <KeyPanel
             key={escapeKey(selection.key)}
             name={selection.key}
             mayWrite={covers(permits.write, selection.key)}
-            onChange={again}
+            onChange={noteChange}
             onClose={close}
             onPlacement={onPlacement}
           />
         )}
       </div>
+      {isDeleting && (
+        <DeletePrefixDialog
+          filter={filter}
+          typeName={type && TYPES[type]}
+          onClose={() => {
+            setDeleting(false)
+            reload()
+          }}
+        />
+      )}
     </>
   )
 }

@@ -18,6 +18,7 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
   const rowOf = (member: MemberStatus) => {
     const { id, address, rack, state, load, latencyMs } = member
     const rates = traffic.rates.get(id)
+    const figures = traffic.answer?.members.find((each) => each.id === id)
     const share = shareOf(member, status)
     return (
       <tr key={id}>
@@ -36,7 +37,7 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
         </td>
         <td class="number">{formatCount(load?.keys)}</td>
         <td class="number">{formatBytes(load?.cellBytes)}</td>
-        <td class="number">{formatBytes(load?.memoryBytes)}</td>
+        <td class="number">{formatBytes(figures?.residentBytes)}</td>
         <td class="number">{formatBytes(load?.freeBytes)}</td>
         {hasTraffic && (
           <>

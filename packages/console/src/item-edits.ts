@@ -1,0 +1,116 @@
+import type { Collection } from './api/collection'
+import type { ItemCommand } from './api/items'
+import type { KeyName } from './api/key-name'
+
+/**
+ * The items of all five types as rows of a table, and the Redis commands that change them. Each
+ * change expects the item as the user has seen it. Pure.
+ */
+
+export type CollectionType = Collection['type']
+/** Text, or bytes that are not valid UTF-8. */
+export type Word = KeyName
+
+export interface Item {
+  /** A field, a member, the index of an element, or the id of an entry. */
+  readonly name: Word
+  /** A field's value, an element, or a score. Sets and streams have none. */
+  readonly value?: Word
+  /** Only for the entries of streams. */
+  readonly fields?: readonly (readonly [name: Word, value: Word])[]
+}
+
+export interface TypeWords {
+  readonly type: string
+  readonly item: string
+  /** The headings of `Item.name`, and of its value or fields. */
+  readonly name: string
+  readonly value?: string
+}
+
+export const TYPE_WORDS: Readonly<Record<CollectionType, TypeWords>> = {
+  hash: { type: 'Hash', item: 'field', name: 'Field', value: 'Value' },
+  list: { type: 'List', item: 'element', name: 'Index', value: 'Element' },
+  set: { type: 'Set', item: 'member', name: 'Member' },
+  sortedSet: { type: 'Sorted set', item: 'member', name: 'Member', value: 'Score' },
+  stream: { type: 'Stream', item: 'entry', name: 'Id', value: 'Fields' },
+}
+
+/** @param given An item of `GET /v1/items`. */
+export function itemOf(type: CollectionType, given: unknown, index: number): Item {
+  if (type === 'set') return { name: given as Word }
+  if (type === 'list') return { name: String(index), value: given as Word }
+  if (type === 'stream') {
+    const { id, fields } = given as { id: string; fields: Readonly<Record<string, Word>> }
+    return { name: id, fields: Object.entries(unwrapped(fields)) }
+  }
+  const [name, value] = given as [Word, Word | number | { readonly $number: string }]
+  if (typeof value === 'number') return { name, value: String(value) }
+  return { name, value: typeof value === 'object' && '$number' in value ? value.$number : value }
+}
+
+/** The API wraps an object whose only field has a name such as `$bytes`. */
+function unwrapped(fields: Readonly<Record<string, Word>>): Readonly<Record<string, Word>> {
+  const inner: unknown = fields.$object
+  return typeof inner === 'object' && Object.keys(fields).length === 1
+    ? (inner as Record<string, Word>)
+    : fields
+}
+
+/** @param item For a list, the name `0` adds at the beginning, and any other at the end. */
+export function commandsToAdd(type: CollectionType, item: Item): readonly ItemCommand[] {
+  const { name, value = '', fields = [] } = item
+  switch (type) {
+    case 'hash':
+      return [{ run: ['HSETNX', name, value], expect: 1 }]
+    case 'list':
+      return [{ run: [name === '0' ? 'LPUSH' : 'RPUSH', value] }]
+    case 'set':
+      return [{ run: ['SADD', name], expect: 1 }]
+    case 'sortedSet':
+      return [{ run: ['ZADD', 'NX', value, name], expect: 1 }]
+    case 'stream':
+      return [{ run: ['XADD', name === '' ? '*' : name, ...fields.flat()] }]
+  }
+}
+
+/** Changes the member of a set, and the value of other items. Entries of streams never change. */
+export function commandsToChange(
+  type: Exclude<CollectionType, 'stream'>,
+  seen: Item,
+  { name, value = '' }: Item,
+): readonly ItemCommand[] {
+  if (type === 'set') return [...commandsToRemove(type, seen), ...commandsToAdd(type, { name })]
+  const run =
+    type === 'sortedSet'
+      ? ['ZADD', 'XX', value, seen.name]
+      : [type === 'hash' ? 'HSET' : 'LSET', seen.name, value]
+  return [unchanged(type, seen), { run }]
+}
+
+/**
+ * @param list For a list: its length, and a text that no element has. Redis cannot remove by
+ *   index, so an element in the middle is replaced by this text, which is then removed.
+ */
+export function commandsToRemove(
+  type: CollectionType,
+  seen: Item,
+  list = { count: 0, marker: '' },
+): readonly ItemCommand[] {
+  const { name, value = '' } = seen
+  if (type === 'set') return [{ run: ['SREM', name], expect: 1 }]
+  if (type === 'stream') return [{ run: ['XDEL', name], expect: 1 }]
+  const check = unchanged(type, seen)
+  if (type !== 'list') return [check, { run: [type === 'hash' ? 'HDEL' : 'ZREM', name] }]
+  if (name === '0') return [check, { run: ['LREM', 1, value] }]
+  // LREM searches from the nearer end.
+  const direction = Number(name) < list.count / 2 ? 1 : -1
+  return [check, { run: ['LSET', name, list.marker] }, { run: ['LREM', direction, list.marker] }]
+}
+
+function unchanged(type: 'hash' | 'list' | 'sortedSet', { name, value }: Item): ItemCommand {
+  if (type !== 'sortedSet')
+    return { run: [type === 'hash' ? 'HGET' : 'LINDEX', name], expect: value }
+  const score = Number(value)
+  return { run: ['ZSCORE', name], expect: Number.isFinite(score) ? score : { $number: value } }
+}

@@ -1,0 +1,58 @@
+import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import { type Problem, problemOf } from '../api/problem'
+
+export interface Steps<State> {
+  /** The latest state. That of the run before stays until the first step has ended. */
+  readonly state?: State | undefined
+  readonly problem?: Problem
+  readonly isRunning: boolean
+  /** Ends the run, and keeps its state. */
+  readonly stop: () => void
+  /** Runs the steps once more, from the beginning. */
+  readonly again: () => void
+}
+
+/**
+ * Runs work of any length, which yields its state after each step. A change of `inputs` ends the
+ * run and begins another. A step that ignores the signal is completed when the user stops the run.
+ *
+ * @param steps Undefined if there is nothing to do.
+ */
+export function useSteps<State>(
+  steps: ((signal: AbortSignal) => AsyncIterable<State>) | undefined,
+  inputs: readonly unknown[],
+): Steps<State> {
+  const [run, setRun] = useState<Omit<Steps<State>, 'stop' | 'again'>>({ isRunning: true })
+  const [round, setRound] = useState(0)
+  const aborter = useRef<AbortController>(undefined)
+  useEffect(() => {
+    setRun(({ state }) => ({ state, isRunning: steps !== undefined }))
+    if (steps === undefined) return
+    const end = new AbortController()
+    aborter.current = end
+    let isReplaced = false
+    const follow = async (): Promise<{ readonly problem?: Problem }> => {
+      try {
+        for await (const state of steps(end.signal)) {
+          if (!isReplaced) setRun({ state, isRunning: true })
+          if (end.signal.aborted) break
+        }
+        return {}
+      } catch (error) {
+        return end.signal.aborted && !(error as Problem).mayBeApplied
+          ? {}
+          : { problem: problemOf(error) }
+      }
+    }
+    void follow().then((result) => {
+      if (!isReplaced) setRun(({ state }) => ({ state, isRunning: false, ...result }))
+    })
+    return () => {
+      isReplaced = true
+      end.abort()
+    }
+  }, [...inputs, round])
+  const stop = useCallback(() => aborter.current?.abort(), [])
+  const again = useCallback(() => setRound((last) => last + 1), [])
+  return { ...run, stop, again }
+}

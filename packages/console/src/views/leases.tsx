@@ -1,0 +1,78 @@
+import type { ListedLease } from '@cassiopeia/protocol'
+import { useState } from 'preact/hooks'
+import { askJson } from '../api/ask'
+import { inKeyspace } from '../api/keyspace'
+import { formatCount, formatSpan } from '../format'
+import { useKeyspace } from '../parts/keyspace-choice'
+import { ProblemNote } from '../parts/problem-note'
+import { ScrollBox } from '../parts/scroll-box'
+import { useAnswer } from '../parts/use-answer'
+
+/** The answer to `GET /v1/leases`, whose fences are decimal. */
+interface LeasesPage {
+  readonly leases: readonly ListedLease[]
+  readonly more: boolean
+}
+
+/** The leases that the user may take. They are read again when `round` changes. */
+export function Leases({ prefix, round }: { readonly prefix: string; readonly round: number }) {
+  const keyspace = useKeyspace()
+  const [after, setAfter] = useState('')
+  const query = `prefix=${encodeURIComponent(prefix)}&after=${encodeURIComponent(after)}`
+  const { answer, problem } = useAnswer(
+    (signal) => askJson<LeasesPage>(inKeyspace(keyspace, `/v1/leases?${query}`), { signal }),
+    [query, round],
+  )
+  return (
+    <section aria-labelledby="leases-title">
+      <h2 id="leases-title">Leases</h2>
+      {problem !== undefined && <ProblemNote problem={problem} />}
+      {answer?.leases.length === 0 && <p>There are no leases whose names you may write.</p>}
+      {answer !== undefined && answer.leases.length > 0 && (
+        <ScrollBox label="Table of leases">
+          <table>
+            <thead>
+              <tr>
+                {['Lease', 'State', 'Held by user', 'Keys', 'Time to live', 'Fence'].map(
+                  (title) => (
+                    <th scope="col" key={title}>
+                      {title}
+                    </th>
+                  ),
+                )}
+              </tr>
+            </thead>
+            <tbody>
+              {answer.leases.map(({ name, state, user, keys, ttlMs, fence }) => (
+                <tr key={name}>
+                  <th scope="row" class="key">
+                    {name}
+                  </th>
+                  <td>{state}</td>
+                  <td>{user}</td>
+                  <td>{formatCount(keys)}</td>
+                  <td>{formatSpan(ttlMs)}</td>
+                  <td class="key">{fence}</td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </ScrollBox>
+      )}
+      {(after !== '' || answer?.more) && (
+        <nav class="pages" aria-label="Pages of leases">
+          <button type="button" disabled={after === ''} onClick={() => setAfter('')}>
+            First
+          </button>
+          <button
+            type="button"
+            disabled={!answer?.more}
+            onClick={() => setAfter(answer!.leases.at(-1)!.name)}
+          >
+            Next
+          </button>
+        </nav>
+      )}
+    </section>
+  )
+}

@@ -1,0 +1,132 @@
+import type { LockLine, LockLineEntry } from '@cassiopeia/protocol'
+import { useState } from 'preact/hooks'
+import type { KeyEntry } from '../api/browse'
+import { escapeKey, type KeyName, showKey } from '../api/key-name'
+import { previewOf } from '../api/value-preview'
+import { formatCount, formatSpan, formatTime, NONE, stampMs } from '../format'
+import { holdersOf } from '../lock-holders'
+import { KeyspaceChoice, type KeyspaceChoiceProps, useKeyspace } from '../parts/keyspace-choice'
+import { ScrollBox } from '../parts/scroll-box'
+import { useKeyPages } from '../parts/use-key-pages'
+import type { Permits } from '../permits'
+import { systemPrefixesBelow } from '../system-prefixes'
+import { Leases } from './leases'
+
+/** A line may have thousands of entries. The lock's key shows them all. */
+const ENTRIES_SHOWN = 5
+/** This many digits tell the random ids of a line apart. */
+const ID_DIGITS = 8
+
+interface LocksViewProps {
+  readonly permits: Permits
+  readonly keyspaces: KeyspaceChoiceProps
+  readonly onKey: (key: KeyName) => void
+}
+
+/** Locks and leases, with their holders. */
+export function LocksView({ permits, keyspaces, onKey }: LocksViewProps) {
+  const [draft, setDraft] = useState('')
+  const [{ prefix, round }, setQuery] = useState({ prefix: '', round: 0 })
+  const show = (event: Event) => {
+    event.preventDefault()
+    setQuery({ prefix: draft, round: round + 1 })
+  }
+  return (
+    <>
+      <h1>Locks and leases</h1>
+      <form class="tools" onSubmit={show}>
+        <KeyspaceChoice {...keyspaces} />
+        <label>
+          Names that begin with
+          <input
+            type="search"
+            class="key"
+            data-first
+            placeholder="any"
+            spellcheck={false}
+            autocapitalize="none"
+            value={draft}
+            onInput={(event) => setDraft(event.currentTarget.value)}
+          />
+        </label>
+        <button type="submit">Show</button>
+      </form>
+      {permits.read.length > 0 && <Locks prefix={prefix} round={round} onKey={onKey} />}
+      {permits.write.length > 0 && <Leases key={prefix} prefix={prefix} round={round} />}
+    </>
+  )
+}
+
+interface LocksProps {
+  readonly prefix: string
+  readonly round: number
+  readonly onKey: (key: KeyName) => void
+}
+
+/** No index lists the locks, so they are searched among all keys, and not refreshed by a timer. */
+function Locks({ prefix, round, onKey }: LocksProps) {
+  const keyspace = useKeyspace()
+  const except = systemPrefixesBelow(keyspace, prefix).filter((each) => each === 'sql/')
+  const pages = useKeyPages({ keyspace, prefix, type: 'lock', except }, 'key', 'lock', [round])
+  return (
+    <section aria-labelledby="locks-title" aria-busy={pages.isRunning}>
+      <h2 id="locks-title">Locks</h2>
+      {pages.isEmpty && <p>No readable key is a lock.</p>}
+      {pages.entries.length > 0 && (
+        <ScrollBox label="Table of locks">
+          <table>
+            <thead>
+              <tr>
+                {['Lock', 'Mode', 'Held by', 'Waiting', 'Time to live', 'Last change'].map(
+                  (title) => (
+                    <th scope="col" key={title}>
+                      {title}
+                    </th>
+                  ),
+                )}
+              </tr>
+            </thead>
+            <tbody>
+              {(pages.entries as readonly KeyEntry[]).map(({ key, value, stamp }) => {
+                const { holders, waiting } = holdersOf(value as LockLine)
+                const [first] = holders
+                return (
+                  <tr key={escapeKey(key)}>
+                    <th scope="row">
+                      <button type="button" class="plain key" onClick={() => onKey(key)}>
+                        {showKey(key)}
+                      </button>
+                    </th>
+                    <td>{first ? (first.kind === 'alone' ? 'exclusive' : 'shared') : NONE}</td>
+                    <Members entries={holders} />
+                    <Members entries={waiting} />
+                    <td>{formatSpan(first?.ttlMs)}</td>
+                    <td class="time">{formatTime(stampMs(stamp))}</td>
+                  </tr>
+                )
+              })}
+            </tbody>
+          </table>
+        </ScrollBox>
+      )}
+      {pages.notes}
+      {pages.buttons}
+    </section>
+  )
+}
+
+function Members({ entries }: { readonly entries: readonly LockLineEntry[] }) {
+  const more = entries.length - ENTRIES_SHOWN
+  return (
+    <td>
+      {entries.length === 0 && NONE}
+      {entries.slice(0, ENTRIES_SHOWN).map(({ id, data }) => (
+        <div key={id} class="key">
+          {data !== undefined && `${previewOf(data, 40).text} `}
+          <span class="quiet">{id.slice(0, ID_DIGITS)}</span>
+        </div>
+      ))}
+      {more > 0 && <div class="quiet">and {formatCount(more)} more</div>}
+    </td>
+  )
+}
