@@ -21,27 +21,30 @@
  * older than its check, the lock file no longer contained our claim at that time; and as no process
  * claims twice, our step 4 fails. If our claim was newer, our step 2 finds the mark of its step 3.
  *
- * An owner checks both files regularly, and restores them if they were deleted.
+ * An owner checks both files regularly, and restores them if they were deleted. An owner that was
+ * paused for long restores nothing: another process may have used the directory and left again.
  */
 
 import { randomUUID } from 'node:crypto'
-import { promises } from 'node:fs'
+import { existsSync, promises, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { DiskLock } from '../disk'
 import { systemCode } from '../system-error'
+import { renameFile } from './held-files'
 import { type Claim, claimFor, isInPidScope, parseClaim, runsHere } from './lock-claim'
 import { PRIVATE_FILE } from './private-files'
+import { readIfExists, removeIfExists } from './shared-files'
 import {
   BEAT_TIMES,
   type BeatTimes,
   claimsToOwn,
   isAbandoned,
-  readIfExists,
+  isStrayLock,
+  removeSign,
   SignOfLife,
   showsLife,
   signId,
-  signPath,
 } from './sign-of-life'
 
 /**
@@ -60,8 +63,17 @@ const unwrittenMsMax = 60_000
 /** An owner restores its lock file at its next beat, unless it runs an earlier release. */
 const beatsToRestore = 2
 
+export interface FileLock extends DiskLock {
+  /**
+   * Call it before and after each change of the files that the lock protects: see `LockLease`.
+   * Undefined if a paused owner cannot lose the lock.
+   * @throws Error with code 'ELOCKED' once another process may have taken the lock.
+   */
+  readonly guard: (() => void) | undefined
+}
+
 /** @throws Error with code 'ELOCKED', which names the path and the owner's pid. */
-export async function acquireLockFile(path: string, times = BEAT_TIMES): Promise<DiskLock> {
+export async function acquireLockFile(path: string, times = BEAT_TIMES): Promise<FileLock> {
   const id = `${lockName(path)}-${randomUUID()}`
   const claim = await claimFor(id)
   // The sign comes before the claim, because other processes that read the claim look for the sign.
@@ -80,7 +92,9 @@ export async function acquireLockFile(path: string, times = BEAT_TIMES): Promise
   }
 }
 
-class LockFile implements DiskLock {
+class LockFile implements FileLock {
+  readonly guard: (() => void) | undefined
+  private isLost = false
   private released: Promise<void> | undefined
   private checking: Promise<void> | undefined
   private readonly timer: NodeJS.Timeout
@@ -95,6 +109,7 @@ class LockFile implements DiskLock {
     private readonly sign: SignOfLife,
     { beatMs }: BeatTimes,
   ) {
+    this.guard = sign.needsLease ? () => this.checkLease() : undefined
     this.lost = new Promise((resolve) => {
       this.onTaken = resolve
     })
@@ -134,17 +149,34 @@ class LockFile implements DiskLock {
     await this.claimant.removeClaim(this.path).finally(() => this.sign.end())
   }
 
+  private checkLease(): void {
+    const isUnchallenged = () => this.claimant.isUnchallenged(this.path)
+    if (!this.isLost && (this.released !== undefined || this.sign.hasLease(isUnchallenged))) return
+    this.lose()
+    const message =
+      `ELOCKED: another process has taken '${this.path}' while this one was paused, ` +
+      'or its files were deleted; nothing more is written until it is opened again'
+    throw Object.assign(new Error(message), { code: 'ELOCKED' })
+  }
+
+  private lose(): void {
+    this.isLost = true
+    clearInterval(this.timer)
+    this.onTaken()
+  }
+
   /** Restores deleted files, unless another process has taken the lock meanwhile. */
   private async restoreFiles(): Promise<void> {
     const isSignGone = await this.sign.isGone()
     const isHeld = await this.claimant.holds(this.path)
+    // This must follow the reads, because the pause may have come between them.
+    this.checkLease()
     if (isHeld && !isSignGone) return
     const other = isHeld ? undefined : await readClaim(this.path)
     // If our sign was deleted, any process that has claimed the lock may have acquired it. If not,
     // only a process of an earlier release can have acquired it.
     if (other !== undefined && (isSignGone || (await this.claimant.isOwner(this.path, other)))) {
-      clearInterval(this.timer)
-      this.onTaken()
+      this.lose()
       return
     }
     if (isSignGone) await this.sign.renew()
@@ -180,7 +212,7 @@ class Claimant {
       }
       throw await lockedError(path, await readClaim(path))
     } finally {
-      await promises.rm(draft, { force: true })
+      await removeIfExists(draft)
     }
   }
 
@@ -188,10 +220,25 @@ class Claimant {
     return (await readIfExists(path)) === this.claim
   }
 
+  /**
+   * Whether the lock file has our claim, and no process is about to replace it. Call it after a
+   * beat. A process that replaces a claim first takes the second lock and then reads the counter.
+   * So either it sees the beat, or we see its second lock, or else the claim that it has put.
+   */
+  isUnchallenged(path: string): boolean {
+    if (existsSync(takeoverPath(path))) return false
+    try {
+      return readFileSync(path, 'utf8') === this.claim
+    } catch (error) {
+      if (systemCode(error) === 'ENOENT') return false
+      throw error
+    }
+  }
+
   async removeClaim(path: string): Promise<void> {
     // Our file may have been deleted by hand, and the lock acquired by another process. Its file
     // must stay.
-    if (await this.holds(path)) await promises.unlink(path)
+    if (await this.holds(path)) await removeIfExists(path)
   }
 
   /** Whether the process of this claim owns the lock, and is not merely trying to acquire it. */
@@ -214,7 +261,7 @@ class Claimant {
         await this.removeClaim(path)
         throw await lockedError(path, await this.restoredClaim(path))
       }
-      await promises.rm(join(directory, name), { force: true })
+      await removeSign(directory, id)
     }
   }
 
@@ -237,17 +284,18 @@ class Claimant {
     for (const name of await promises.readdir(dirname(path))) {
       const id = signId(name)
       if (id !== undefined && (await isAbandoned(dirname(path), id))) {
-        await promises.rm(join(dirname(path), name), { force: true })
+        await removeSign(dirname(path), id)
       }
-      if (!name.startsWith(prefix)) continue
       const left = join(dirname(path), name)
+      if ((await isStrayLock(left)) && (await isOld(left))) await removeIfExists(left)
+      if (!name.startsWith(prefix)) continue
       const owner = await readClaim(left)
       if (owner === undefined) continue
       // A live process may be about to write its claim into a file without a pid.
       const isAlive = owner.pid === 0 ? !(await isOld(left)) : await this.isAlive(left, owner)
       if (isAlive) continue
-      await removeSign(left, owner)
-      await promises.rm(left, { force: true })
+      await removeSignOf(left, owner)
+      await removeIfExists(left)
     }
   }
 
@@ -273,15 +321,15 @@ class Claimant {
 
   /** Replaces a dead owner's file by ours, unless another process was faster. */
   private async tryReplace(draft: string, path: string, depth: number): Promise<boolean> {
-    const takeover = `${path}.takeover`
+    const takeover = takeoverPath(path)
     await this.take(takeover, depth + 1)
     try {
       // Only the holder of `takeover` replaces a dead owner's file, so what we read now cannot
       // change.
       const owner = await readClaim(path)
       if (owner === undefined || (await this.isAlive(path, owner))) return false
-      await promises.rename(draft, path)
-      await removeSign(path, owner)
+      await renameFile(draft, path)
+      await removeSignOf(path, owner)
       return true
     } finally {
       await this.removeClaim(takeover)
@@ -301,6 +349,10 @@ class Claimant {
     // that it uses.
     return (await showsLife(dirname(path), owner.id, this.times, this.stopped)) ?? isLocal
   }
+}
+
+function takeoverPath(path: string): string {
+  return `${path}.takeover`
 }
 
 /** The name as a part of a file name, without spaces and commas. */
@@ -330,8 +382,8 @@ async function isOld(path: string): Promise<boolean> {
 }
 
 /** Removes a dead owner's sign of life. */
-async function removeSign(path: string, { id }: Claim): Promise<void> {
-  if (id !== undefined) await promises.rm(signPath(dirname(path), id), { force: true })
+async function removeSignOf(path: string, { id }: Claim): Promise<void> {
+  if (id !== undefined) await removeSign(dirname(path), id)
 }
 
 /** @returns undefined when the file does not exist. */

@@ -24,7 +24,7 @@ import { systemError } from '../system-error'
 import { noteFileRead } from './compile-when-busy'
 import { FreeSpace } from './free-space'
 import { renameFile, unlinkFile } from './held-files'
-import { acquireLockFile } from './lock-file'
+import { guarded, LockGuards } from './lock-guards'
 import { makePrivateDirectory, PRIVATE_FILE } from './private-files'
 import { readInPool } from './thread-pool'
 
@@ -68,6 +68,7 @@ const NO_DIRECTORY_SYNC: readonly unknown[] = ['EINVAL', 'ENOTSUP']
 
 export class NodeDisk implements Disk {
   private readonly freeSpace = new FreeSpace()
+  private readonly guards = new LockGuards()
   private hasWarned = false
 
   /**
@@ -80,11 +81,13 @@ export class NodeDisk implements Disk {
   ) {}
 
   async open(path: string, mode: 'read' | 'append' | 'create'): Promise<DiskFile> {
+    const guard = mode === 'read' ? undefined : this.guards.of(path)
+    guard?.()
     const descriptor = await fs.open(path, openFlags[mode], PRIVATE_FILE)
     try {
       const stats = await fs.fstat(descriptor)
       await makePrivate(descriptor, stats)
-      return new NodeDiskFile(descriptor, path, stats.size, this.readsInPool)
+      return new NodeDiskFile(descriptor, path, stats.size, this.readsInPool, guard)
     } catch (error) {
       await fs.close(descriptor)
       throw error
@@ -130,15 +133,15 @@ export class NodeDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return renameFile(from, to)
+    return guarded(this.guards.of(to), () => renameFile(from, to))
   }
 
   link(from: string, to: string): Promise<void> {
-    return promises.link(from, to)
+    return guarded(this.guards.of(to), () => promises.link(from, to))
   }
 
   unlink(path: string): Promise<void> {
-    return unlinkFile(path)
+    return guarded(this.guards.of(path), () => unlinkFile(path))
   }
 
   removeDirectory(path: string): Promise<void> {
@@ -172,7 +175,7 @@ export class NodeDisk implements Disk {
   }
 
   lock(path: string): Promise<DiskLock> {
-    return acquireLockFile(path)
+    return this.guards.lock(path)
   }
 }
 
@@ -187,6 +190,8 @@ class NodeDiskFile implements DiskFile {
     /** The offset of the next append. No other process writes to the file. */
     private position: number,
     private readonly readsInPool: boolean,
+    /** See `FileLock.guard`. */
+    private readonly guard?: (() => void) | undefined,
   ) {}
 
   size(): Promise<number> {
@@ -194,7 +199,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   append(buffers: readonly Buffer[]): Promise<void> {
-    return this.perform('write', async () => {
+    return this.change('write', async () => {
       let rest = buffers.filter((buffer) => buffer.length > 0)
       while (rest.length > 0) {
         const bytesWritten = await fs.writev(this.descriptor, rest, this.position)
@@ -208,6 +213,7 @@ class NodeDiskFile implements DiskFile {
 
   appendSync(buffers: readonly Buffer[]): void {
     if (this.closed !== undefined) throw systemError('EBADF', 'write', this.path)
+    this.guard?.()
     let rest = buffers.filter((buffer) => buffer.length > 0)
     while (rest.length > 0) {
       const bytesWritten = writevSync(this.descriptor, rest, this.position)
@@ -215,10 +221,11 @@ class NodeDiskFile implements DiskFile {
       this.position += bytesWritten
       rest = skipBytes(rest, bytesWritten)
     }
+    this.guard?.()
   }
 
   preallocate(length: number): Promise<void> {
-    return this.perform('write', async () => {
+    return this.change('write', async () => {
       // `ftruncate` would allocate no blocks. They would be allocated when written, which requires
       // the journal.
       const { size } = await fs.fstat(this.descriptor)
@@ -272,7 +279,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   truncate(length: number): Promise<void> {
-    return this.perform('ftruncate', async () => {
+    return this.change('ftruncate', async () => {
       await fs.ftruncate(this.descriptor, length)
       this.position = length
     })
@@ -281,6 +288,10 @@ class NodeDiskFile implements DiskFile {
   close(): Promise<void> {
     this.closed ??= this.closeWhenIdle()
     return this.closed
+  }
+
+  private change(syscall: string, action: () => Promise<void>): Promise<void> {
+    return this.perform(syscall, () => guarded(this.guard, action))
   }
 
   // The system reuses a descriptor's number immediately. So no operation may start after `close`,

@@ -6,28 +6,37 @@
  *   the system's own lock on it (flock). That lock ends when the owner dies, but not when it is
  *   merely stopped.
  * - Elsewhere the file contains a counter that the owner raises, and that others watch for some
- *   time.
+ *   time. A paused owner then seems dead, so it checks before it relies on a write
+ *   (`lock-lease.ts`). On macOS and Windows it also holds a lock of the system
+ *   (`exclusive-file.ts`), which decides without any wait wherever it can be seen.
  *
  * A process creates its sign before it tries to acquire the lock. The sign's text says whether it
  * already owns the lock. So the owner is found even if its lock file was deleted.
  */
 
 import { spawn } from 'node:child_process'
-import { close, fstat, open, readFile, rm, stat, statfs, write } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { close, closeSync, fstat, open, openSync, stat, statfs, write, writeSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { systemCode } from '../system-error'
+import {
+  exclusivePaths,
+  holdExclusively,
+  isHeldExclusively,
+  signOfExclusive,
+} from './exclusive-file'
 import { isInPidScope, parseClaim, runsHere } from './lock-claim'
+import { LockLease } from './lock-lease'
+import { NodeClock } from './node-clock'
 import { PRIVATE_FILE } from './private-files'
+import { readIfExists, removeIfExists } from './shared-files'
 
 // Plain descriptors: if a FileHandle is garbage-collected, the lock is released.
 const fs = {
   close: promisify(close),
   fstat: promisify(fstat),
   open: promisify(open),
-  readFile: promisify(readFile),
-  rm: promisify(rm),
   stat: promisify(stat),
   statfs: promisify(statfs),
   write: promisify(write),
@@ -65,7 +74,24 @@ export function signPath(directory: string, id: string): string {
 
 /** @returns the id of the owner whose sign has this file name; undefined for other files. */
 export function signId(name: string): string | undefined {
-  return name.startsWith(SIGN) ? name.slice(SIGN.length) : undefined
+  const isSign = name.startsWith(SIGN) && signOfExclusive(name) === undefined
+  return isSign ? name.slice(SIGN.length) : undefined
+}
+
+/** Removes the sign of a dead process. */
+export async function removeSign(directory: string, id: string): Promise<void> {
+  const path = signPath(directory, id)
+  for (const each of [path, ...exclusivePaths(path)]) await removeIfExists(each)
+}
+
+/**
+ * Whether a file is the system's lock of a process that was killed while it had no sign. A new file
+ * may also look so, until its process has locked it.
+ */
+export async function isStrayLock(path: string): Promise<boolean> {
+  const sign = signOfExclusive(path)
+  if (sign === undefined || !basename(sign).startsWith(SIGN)) return false
+  return (await readIfExists(sign)) === undefined && (await isHeldExclusively(sign)) !== true
 }
 
 /** Whether the process of a sign is certainly dead. Does not wait to see if its counter rises. */
@@ -73,7 +99,9 @@ export async function isAbandoned(directory: string, id: string): Promise<boolea
   const path = signPath(directory, id)
   const text = await readIfExists(path)
   if (text === undefined || text === '') return false
-  return isForLocked(text) ? !(await isLocked(path)) : hasEnded(text)
+  if (isForLocked(text)) return !(await isLocked(path))
+  const isHeld = await isHeldExclusively(path)
+  return isHeld === undefined ? hasEnded(text) : !isHeld
 }
 
 /** Whether a sign says that its process owns the lock, and not only tries to acquire it. */
@@ -90,10 +118,12 @@ export class SignOfLife {
   private count = 0
   private timer: NodeJS.Timeout | undefined
   private raising: Promise<void> | undefined
+  private unlock: (() => Promise<void>) | undefined
 
   private constructor(
     private readonly path: string,
     private readonly claim: string,
+    private readonly lease: LockLease,
   ) {}
 
   /**
@@ -104,10 +134,18 @@ export class SignOfLife {
     directory: string,
     id: string,
     claim: string,
-    { beatMs }: BeatTimes,
+    { beatMs, silenceMs }: BeatTimes,
   ): Promise<SignOfLife> {
-    const sign = new SignOfLife(signPath(directory, id), claim)
-    await sign.make()
+    const lease = new LockLease(new NodeClock(), silenceMs)
+    const sign = new SignOfLife(signPath(directory, id), claim, lease)
+    // The system's lock comes first, because other processes check it once they have read the sign.
+    sign.unlock = await holdExclusively(sign.path)
+    try {
+      await sign.make()
+    } catch (error) {
+      await sign.unlock?.()
+      throw error
+    }
     sign.timer = setInterval(() => {
       // A failure may be temporary. The owner of the lock notices if the file is gone.
       sign.raising ??= sign
@@ -119,6 +157,19 @@ export class SignOfLife {
     }, beatMs)
     sign.timer.unref()
     return sign
+  }
+
+  /** Whether other processes may take this one for dead while it is paused. */
+  get needsLease(): boolean {
+    return !this.isLocked
+  }
+
+  /**
+   * Whether this process can be sure that it was not replaced: see `LockLease`.
+   * @param isUnchallenged Whether the lock file names this process, and no process is replacing it.
+   */
+  hasLease(isUnchallenged: () => boolean): boolean {
+    return this.isLocked || this.lease.check(() => this.raiseSync() && isUnchallenged())
   }
 
   /** Writes into the sign whether this process owns the lock. */
@@ -145,7 +196,7 @@ export class SignOfLife {
   /** Creates the file again. */
   async renew(): Promise<void> {
     const former = this.descriptor
-    await fs.rm(this.path, { force: true })
+    await removeIfExists(this.path)
     await this.make()
     await fs.close(former)
   }
@@ -155,7 +206,7 @@ export class SignOfLife {
     clearInterval(this.timer)
     await this.raising
     await fs.close(this.descriptor)
-    await fs.rm(this.path, { force: true })
+    await removeIfExists(this.path).finally(this.unlock)
   }
 
   private get text(): string {
@@ -175,25 +226,45 @@ export class SignOfLife {
     } catch (error) {
       // Otherwise each start on a full disk would leave another file.
       await fs.close(descriptor)
-      await fs.rm(this.path, { force: true })
+      await removeIfExists(this.path)
       throw error
     }
   }
 
   private async raise(): Promise<void> {
     if (this.isLocked) return
+    const start = this.lease.beginBeat()
     this.count += 1
     // Overwritten in place, so that it needs no space on a full disk. Other hosts see the change
     // once the file is closed.
     const descriptor = await fs.open(this.path, 'r+')
     await fs.write(descriptor, this.text, 0).finally(() => fs.close(descriptor))
+    this.lease.endBeat(start)
+  }
+
+  /** @returns false if the file is gone. */
+  private raiseSync(): boolean {
+    this.count += 1
+    let descriptor: number
+    try {
+      descriptor = openSync(this.path, 'r+')
+    } catch (error) {
+      if (systemCode(error) === 'ENOENT') return false
+      throw error
+    }
+    try {
+      writeSync(descriptor, this.text, 0)
+    } finally {
+      closeSync(descriptor)
+    }
+    return true
   }
 }
 
 /**
  * Whether the process of a sign is alive; undefined if there is no sign with this id. It takes
- * `silenceMs` to find out that a counter has stopped, unless its process can be looked up here and
- * has ended.
+ * `silenceMs` to find out that a counter has stopped, unless the system's lock tells, or its
+ * process can be looked up here and has ended.
  * @param stopped The counters that the caller has seen stop, by id. This call adds to them. One
  *   that still has the same text is not watched again.
  */
@@ -207,6 +278,8 @@ export async function showsLife(
   const text = await readIfExists(path)
   if (text === undefined) return undefined
   if (isForLocked(text)) return isLocked(path)
+  const isHeld = await isHeldExclusively(path)
+  if (isHeld !== undefined) return isHeld
   if (stopped.get(id) === text || (await hasEnded(text))) return false
   if (await beats(path, text, times)) return true
   stopped.set(id, text)
@@ -282,14 +355,4 @@ async function beats(path: string, first: string, times: BeatTimes): Promise<boo
     if (text !== first) return text !== undefined
   }
   return false
-}
-
-/** The text of a file; undefined if it does not exist. */
-export async function readIfExists(path: string): Promise<string | undefined> {
-  try {
-    return await fs.readFile(path, 'utf8')
-  } catch (error) {
-    if (systemCode(error) === 'ENOENT') return undefined
-    throw error
-  }
 }
