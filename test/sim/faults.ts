@@ -80,7 +80,13 @@ export const SITE_CHANGES = Object.freeze([
 ] as const)
 export type SiteChange = (typeof SITE_CHANGES)[number]
 
-export type FaultKind = (typeof FAULT_KINDS)[number] | MemberKind | SiteFaultKind | SiteChange
+export type FaultKind =
+  | (typeof FAULT_KINDS)[number]
+  | MemberKind
+  | SiteFaultKind
+  | SiteChange
+  /** All machines sleep, in runs of their own: see `sleep.test.ts`. */
+  | 'sleep'
 
 /** The changes by which a datacenter may leave the home, apart from its loss. */
 export const HOME_KINDS: readonly FaultKind[] = ['home', 'keyspaceLayout']
@@ -121,6 +127,7 @@ export type FaultAction =
   | { readonly type: 'strobe'; readonly node: number; readonly ms: number; everyMs: number }
   | { readonly type: 'clockRate'; readonly node: number; readonly wall: number; mono: number }
   | { readonly type: 'kill' | 'powerCut' | 'pause'; readonly node: number }
+  | { readonly type: 'sleep'; readonly clocks: 'both' | 'wall' }
   | { readonly type: 'slowProcessor'; readonly node: number; readonly factor: number }
   | { readonly type: 'slowDisk'; readonly node: number; readonly factor: number }
   /** The disk has room for so many bytes more. */

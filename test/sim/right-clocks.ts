@@ -3,7 +3,15 @@ import type { Stamper } from '../../packages/server/src/base/clock/stamper'
 import { type FaultKind, nodeName } from './faults'
 import type { History } from './history'
 
-const CLOCK_KINDS: readonly FaultKind[] = ['skew', 'jump', 'drift', 'strobe', 'unset', 'farClocks']
+const CLOCK_KINDS: readonly FaultKind[] = [
+  'skew',
+  'jump',
+  'drift',
+  'strobe',
+  'unset',
+  'farClocks',
+  'sleep',
+]
 
 /** As far as the rig looks into a node's stamper. */
 interface StamperInside {

@@ -166,6 +166,9 @@ export class World {
         return true
       case 'pause':
         return lives.pause(action.node, forMs)
+      case 'sleep':
+        cluster.suspend(action.clocks)
+        return true
       case 'members':
         return this.operator?.begin(action, forMs) ?? false
       case 'rot':
@@ -205,6 +208,9 @@ export class World {
       case 'slowProcessor':
         this.slowProcessors.delete(action)
         this.setProcessor(action.node)
+        break
+      case 'sleep':
+        cluster.wake()
         break
       case 'pause':
       case 'kill':

@@ -2,6 +2,7 @@ import { type History, type OperationRecord, stampMsOf } from '../history'
 import type { Violation } from '.'
 import { clockBounds } from './clocks'
 import { isRead } from './promises'
+import { sleptMs } from './slept'
 
 /** How far a stamp may lie ahead of the clock of its node for other reasons than the clock. */
 const STAMP_SLACK_MS = 200
@@ -32,7 +33,7 @@ export function checkValues(history: History): Violation[] {
       report('failed-write-appeared', 'a write that failed without effect was read', write)
     }
     const lateMs = stampMsOf(read.stamp!) - history.epochMs - (write.invokeMs + write.timeoutMs)
-    if (lateMs > aheadMs) {
+    if (lateMs > aheadMs + sleptMs(history, write.invokeMs, write.completeMs)) {
       report('done-late', `stamped ${Math.round(lateMs)} ms after the call's deadline`, write)
     }
     const twin = byStamp.get(`${read.key} ${read.stamp}`)

@@ -16,6 +16,7 @@ import { type ConnectionOwner, type ConnectionSettings, NodeConnection } from '.
 import { PoolNode } from './pool-node'
 import { type CredentialOptions, isFixed, Security } from './security'
 import { stampFloor } from './stamp-floor'
+import { WakeDetector } from './wake-detector'
 
 const PING_EVERY_MS = 1_000
 
@@ -34,7 +35,10 @@ export interface PoolSettings extends ConnectionSettings, CredentialOptions {
 
 /** The events of the pool that the dispatcher handles. */
 export interface PoolOwner
-  extends Pick<ConnectionOwner, 'onOutput' | 'onMuchOutput' | 'onSend' | 'onAnswer' | 'onOverdue'> {
+  extends Pick<
+    ConnectionOwner,
+    'onOutput' | 'onMuchOutput' | 'onSend' | 'onAnswer' | 'onOverdue' | 'onReadingRenewed'
+  > {
   /** No node of the old cluster is left: the cluster was founded anew at the same addresses. */
   onClusterGone(): void
   /** A node is connected, and can be asked. */
@@ -85,6 +89,9 @@ export class ConnectionPool implements ConnectionOwner {
   private epoch = 0
   private pingTimer: Timer | undefined
   private isOpen = false
+  private readonly wake: WakeDetector
+  /** False if no connection awaits a reading. */
+  private isWaking = false
   private readonly duplicate = closedError('another address leads to the same node')
   private readonly unneeded = closedError('the node is in another datacenter')
   /** Exactly one of these two is set. */
@@ -97,6 +104,7 @@ export class ConnectionPool implements ConnectionOwner {
     private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'network'>,
     private readonly owner: PoolOwner,
   ) {
+    this.wake = new WakeDetector(ports.clock)
     if (isFixed(settings)) this.fixed = new Security(settings, ports.network)
     else {
       // Programs with fixed credentials do not load this code.
@@ -316,6 +324,32 @@ export class ConnectionPool implements ConnectionOwner {
       readings.filter((reading) => reading !== undefined),
       nowMs,
     )
+  }
+
+  /**
+   * Whether a change must wait before it is sent to a node, because this process has slept. It
+   * waits for new readings of that node and of all that answer, so `stampFloor` has the same
+   * knowledge as on new connections.
+   */
+  awaitsReadings(target: PoolNode, nowMs: number): boolean {
+    this.noticeSleep(nowMs)
+    this.isWaking &&= [...this.nodeOf.keys()].some(({ awaitsReading }) => awaitsReading)
+    if (!this.isWaking) return false
+    const waiting = this.ready.filter(({ connection }) => connection?.awaitsReading)
+    return waiting.some((node) => node === target || node.isResponsive(nowMs))
+  }
+
+  onReadingRenewed(): void {
+    this.owner.onReadingRenewed()
+  }
+
+  private noticeSleep(nowMs: number): void {
+    if (!this.wake.hasSlept(nowMs)) return
+    this.isWaking = true
+    for (const node of this.nodes.values()) {
+      node.hybrid &&= { ...node.hybrid, isOutdated: true }
+    }
+    for (const connection of this.nodeOf.keys()) connection.onWake()
   }
 
   onAlive(connection: NodeConnection): void {
@@ -540,6 +574,7 @@ export class ConnectionPool implements ConnectionOwner {
   private readonly onPingTimer = (): void => {
     this.pingTimer = this.ports.timers.after(PING_EVERY_MS, this.onPingTimer)
     const nowMs = this.ports.clock.monotonicMs()
+    this.noticeSleep(nowMs)
     for (const node of this.ready) node.connection?.tick(nowMs)
     if (this.locality !== undefined) this.tickLocality(this.locality, nowMs)
     if (this.source === undefined) return

@@ -64,6 +64,8 @@ export interface ConnectionOwner {
   onReady(connection: NodeConnection, welcome: Welcome): void
   /** The node has answered a PING, so it is more than an open port. */
   onAlive(connection: NodeConnection): void
+  /** `awaitsReading` has ended. */
+  onReadingRenewed(): void
   /** There is output for `flush`. Called once for each flush. */
   onOutput(connection: NodeConnection): void
   /** There is so much output that it should be sent before the turn ends. */
@@ -116,6 +118,8 @@ export class NodeConnection implements NodeHealth {
   receivedMs = 0
   /** An upper bound of the node's hybrid time, from its last message. */
   hybrid: HybridReading = NO_READING
+  /** Whether this process has slept, and the node has not reported its clocks since. */
+  awaitsReading = false
   readLatencyMs = 0
   writeLatencyMs = 0
   caughtUpMs = Number.NEGATIVE_INFINITY
@@ -149,6 +153,8 @@ export class NodeConnection implements NodeHealth {
   /** How many of the requests in flight are long polls. The node owes no answer to these. */
   private longPolls = 0
   private pingToken = 0
+  /** The token of the last PING that was sent before this process slept. */
+  private sleepToken = -1
   private pingPending = false
   private pingSentMs = 0
   /** When the last PING was sent that has been answered. */
@@ -232,6 +238,16 @@ export class NodeConnection implements NodeHealth {
     const at = this.writer.begin(MessageType.PING, 8)
     this.writer.buffer.writeDoubleBE(this.pingToken, at)
     this.announceOutput()
+  }
+
+  /** Asks for new readings of the node's clocks. An answer to an earlier PING does not count. */
+  onWake(): void {
+    this.awaitsReading = true
+    this.sleepToken = this.pingToken
+    this.hybrid = { ...this.hybrid, isOutdated: true }
+    // The node's monotonic clock may have stood still while ours has counted the sleep.
+    this.remoteClock.reset()
+    this.ping()
   }
 
   /** Sends the PINGs that take `caughtUpMs` to a time, which must have passed. */
@@ -461,6 +477,8 @@ export class NodeConnection implements NodeHealth {
     this.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES
     this.remoteClock.observe(monotonicMs, this.receivedMs)
     this.observeHybrid(hybridMs, this.openedMs)
+    // The WELCOME may have been sent before the sleep.
+    if (this.awaitsReading) this.onWake()
     // The handshake took at least one round trip, so a first PING that is held up does not count.
     this.lastPingMs = this.receivedMs - this.openedMs
     this.owner.onReady(this, welcome)
@@ -515,6 +533,10 @@ export class NodeConnection implements NodeHealth {
     if (!Number.isFinite(remoteMs + hybridMs)) throw protocolError('the PONG is malformed')
     if (!this.pingPending || buffer.readDoubleBE(from) !== this.pingToken) return
     this.pingPending = false
+    if (this.pingToken === this.sleepToken) {
+      this.ping()
+      return
+    }
     this.caughtUpMs = this.pongedMs
     this.pongedMs = this.pingSentMs
     const tookMs = this.receivedMs - this.pingSentMs
@@ -523,6 +545,10 @@ export class NodeConnection implements NodeHealth {
     this.observeHybrid(hybridMs, this.pingSentMs)
     this.owner.onAlive(this)
     this.observeRemote(remoteMs)
+    if (this.awaitsReading && !this.pongDoubted) {
+      this.awaitsReading = false
+      this.owner.onReadingRenewed()
+    }
     if (this.caughtUpMs < this.awaitedMs) this.ping()
   }
 

@@ -19,6 +19,8 @@ export interface HybridReading {
   readonly atMs: number
   /** The time that was added, if it is more than `TRAVEL_MS.near`. */
   readonly travelMs?: number
+  /** Whether this process has slept since: see `WakeDetector`. */
+  readonly isOutdated?: true
 }
 
 export const NO_READING: HybridReading = Object.freeze({ ceilingMs: 0, atMs: 0 })
@@ -51,7 +53,12 @@ export function nextReading(
   const travelMsMax = Math.min(Math.max(TRAVEL_MS.near, usualMs * USUAL_MARGIN), TRAVEL_MS.far)
   const travelMs = Math.min(tookMs, travelMsMax)
   const ceilingMs = hybridMs + travelMs
-  if (tookMs > travelMsMax && ceilingMs < ceilingAt(previous, nowMs)) return previous
+  if (tookMs > travelMsMax && ceilingMs < ceilingAt(previous, nowMs)) {
+    if (previous.isOutdated !== true) return previous
+    // Both are upper bounds, and the lower one counts.
+    const boundMs = Math.min(ceilingAt(previous, nowMs), hybridMs + tookMs)
+    return { ceilingMs: boundMs, atMs: nowMs, travelMs: boundMs - hybridMs }
+  }
   return { ceilingMs, atMs: nowMs, ...(travelMs > TRAVEL_MS.near && { travelMs }) }
 }
 
@@ -74,10 +81,11 @@ function ceilingAt({ ceilingMs, atMs }: HybridReading, nowMs: number): number {
  * @returns 0 when no node has reported its time.
  */
 export function stampFloor(readings: readonly HybridReading[], nowMs: number): number {
-  const ceilings = readings
-    .filter(({ ceilingMs }) => ceilingMs > 0)
-    .map((reading) => ceilingAt(reading, nowMs))
-  const lowest = Math.min(...ceilings)
+  const known = readings.filter(({ ceilingMs }) => ceilingMs > 0)
+  const ceilings = known.map((reading) => ceilingAt(reading, nowMs))
+  // A reading that has missed a sleep must not make the right ones seem far ahead.
+  const current = ceilings.filter((_, index) => known[index]!.isOutdated !== true)
+  const lowest = Math.min(...(current.length > 0 ? current : ceilings))
   const sane = ceilings.filter((ceiling) => ceiling - lowest <= SPREAD_MAX_MS)
   return sane.length === 0 ? 0 : Math.min(Math.ceil(Math.max(...sane)), STAMP_MS_MAX - 1)
 }

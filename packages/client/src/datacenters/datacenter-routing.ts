@@ -141,6 +141,11 @@ export class DatacenterRouting implements Locality {
     return this.floorMs
   }
 
+  /** A floor that was read right after a sleep rests on outdated readings. */
+  onReadingRenewed(nowMs: number): void {
+    if (this.ticks < this.floorUntil) this.readFloor(nowMs)
+  }
+
   private readFloor(nowMs: number): void {
     this.floorMs = this.pool.stampFloor(nowMs)
     this.floorAtMs = nowMs

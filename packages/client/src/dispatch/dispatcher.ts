@@ -63,6 +63,9 @@ import { answerWaitMs, nextWakeMs } from './wake-policy'
  * put them ahead.
  */
 const NAMED_BEFORE_MS = 200
+/** A change that waits for new readings checks this often whether their nodes have fallen silent. */
+const READING_POLL_MS = 50
+
 export interface DispatcherSettings extends PoolSettings, DatacenterSettings {
   readonly attemptTimeoutMs: number
   readonly inFlightMax: number
@@ -258,6 +261,11 @@ export class Dispatcher implements PoolOwner {
     this.resume('connection')
   }
 
+  onReadingRenewed(): void {
+    this.datacenters?.onReadingRenewed(this.ports.clock.monotonicMs())
+    this.resume('connection')
+  }
+
   onOutput(connection: NodeConnection): void {
     this.flusher.request(connection)
   }
@@ -400,7 +408,7 @@ export class Dispatcher implements PoolOwner {
     const awaitsWriter = !hasWriter && operation.mayChange && this.pool.awaitsWriter
     if (node !== undefined && !awaitsWriter) {
       if (operation.yields && node.isAtCapacity(nowMs)) this.divert(operation, nowMs)
-      else this.send(operation, node)
+      else this.sendWhenAwake(operation, node, nowMs)
       return
     }
     const error = awaitsWriter ? undefined : unroutableError(operation, this.pool)
@@ -424,7 +432,7 @@ export class Dispatcher implements PoolOwner {
   private divert(operation: Operation, nowMs: number): void {
     const others = this.pool.near.filter((node) => node.hasSpareCapacity(nowMs))
     const node = chooseNode(others, [], operation, this.turn, nowMs)
-    if (node !== undefined) this.send(operation, node)
+    if (node !== undefined) this.sendWhenAwake(operation, node, nowMs)
     // Never refused in the same turn: a caller that tries again at once would block the answers.
     else if (operation.pauses === 0) {
       operation.isHeldBack = true
@@ -448,6 +456,13 @@ export class Dispatcher implements PoolOwner {
         : chooseNode(replicas, this.pool.near, operation, this.turn, nowMs)
     if (this.datacenters === undefined) return near
     return this.datacenters.choose(operation, near, this.turn, nowMs)
+  }
+
+  /** Sends a call, unless it is a change and the readings of the nodes' clocks are outdated. */
+  private sendWhenAwake(operation: Operation, node: PoolNode, nowMs: number): void {
+    if ((operation.isWrite || operation.isSerial) && this.pool.awaitsReadings(node, nowMs)) {
+      this.wait(operation, 'connection', nowMs + READING_POLL_MS, nowMs)
+    } else this.send(operation, node)
   }
 
   private send(operation: Operation, node: PoolNode): void {

@@ -1,6 +1,9 @@
 import type { Clock } from '../clock'
 import type { Scheduler } from './scheduler'
 
+/** The clocks that count a machine's sleep: 'both' on macOS and Windows, 'wall' on Linux. */
+export type SleepClocks = 'both' | 'wall'
+
 /**
  * A process's clocks, computed from the virtual time. The wall clock has an offset that can be
  * constant, jump (`step`) or drift. The monotonic clock runs at a rate near 1 and never goes back.
@@ -8,6 +11,7 @@ import type { Scheduler } from './scheduler'
 export class SimClock implements Clock {
   private wallRate = 1
   private monotonicRate = 1
+  private isStopped = false
   /** The readings when a rate was last changed. From there on the clocks are linear. */
   private sinceMs: number
   private wallBaseMs: number
@@ -25,6 +29,7 @@ export class SimClock implements Clock {
   }
 
   monotonicMs(): number {
+    if (this.isStopped) return this.monotonicBaseMs
     return this.monotonicBaseMs + (this.scheduler.nowMs - this.sinceMs) * this.monotonicRate
   }
 
@@ -40,6 +45,13 @@ export class SimClock implements Clock {
   /** Moves the wall clock by `ms`, forwards or backwards. */
   step(ms: number): void {
     this.wallBaseMs += ms
+  }
+
+  /** Stops the monotonic clock, or lets it continue from where it has stopped. */
+  setStopped(isStopped: boolean): void {
+    if (isStopped === this.isStopped) return
+    this.setRates(this.wallRate, this.monotonicRate)
+    this.isStopped = isStopped
   }
 
   /** Sets how many milliseconds each clock advances per millisecond of virtual time. */

@@ -5,7 +5,7 @@ import type { Buggify } from './buggify'
 import { Incarnation, type Machine, type ProcessorCost, type SimProcessor } from './incarnation'
 import { KeyedRandom, type Seed } from './keyed-random'
 import type { Scheduler } from './scheduler'
-import { SimClock } from './sim-clock'
+import { SimClock, type SleepClocks } from './sim-clock'
 import { SimDisk } from './sim-disk'
 import { SimFileSystem } from './sim-file-system'
 import type { SimHttp } from './sim-http'
@@ -66,6 +66,9 @@ export class SimProcess {
   private clock!: SimClock
   private simDisk!: SimDisk
   private skewMs: number
+  /** Either of these keeps the incarnation paused. */
+  private isStopped = false
+  private isAsleep = false
   private cost: ProcessorCost | undefined
   private currentPorts: Ports
 
@@ -143,14 +146,28 @@ export class SimProcess {
 
   /** Stops the process, as SIGSTOP does. Its events, and all data that arrives, wait. */
   pause(): void {
+    this.isStopped = this.incarnation.alive
     this.incarnation.paused = this.incarnation.alive
   }
 
   /** Continues the process, as SIGCONT does. All waiting events happen now, in order. */
   resume(): void {
-    if (!this.incarnation.paused) return
-    this.incarnation.paused = false
-    this.world.scheduler.unpark(this.incarnation)
+    this.isStopped = false
+    this.continueIfFree()
+  }
+
+  /** Puts the machine to sleep: its process is paused until `wake`, whatever `resume` says. */
+  suspend(clocks: SleepClocks): void {
+    if (!this.incarnation.alive) return
+    this.isAsleep = true
+    this.incarnation.paused = true
+    this.clock.setStopped(clocks === 'wall')
+  }
+
+  wake(): void {
+    this.isAsleep = false
+    this.clock.setStopped(false)
+    this.continueIfFree()
   }
 
   /** Moves the wall clock by `ms`, forwards or backwards. The change persists across restarts. */
@@ -185,11 +202,19 @@ export class SimProcess {
     this.incarnation.processor.countSteps(read)
   }
 
+  private continueIfFree(): void {
+    if (!this.incarnation.paused || this.isStopped || this.isAsleep) return
+    this.incarnation.paused = false
+    this.world.scheduler.unpark(this.incarnation)
+  }
+
   private endLife(power: boolean): void {
     const { incarnation } = this
     if (!incarnation.alive) return
     incarnation.alive = false
     incarnation.paused = false
+    this.isStopped = false
+    this.isAsleep = false
     incarnation.parked.length = 0
     this.simDisk.abandonAll(this.fateRandom)
     this.world.fabric.processEnded(incarnation, power, this.fateRandom)

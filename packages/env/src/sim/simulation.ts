@@ -18,6 +18,7 @@ import { KeyedRandom, type Seed } from './keyed-random'
 import type { LinkOptions } from './link-faults'
 import { SkippingClock, WorldClock } from './program-clock'
 import { Scheduler, type TraceEvent } from './scheduler'
+import type { SleepClocks } from './sim-clock'
 import { SimHttp } from './sim-http'
 import { SimNetworkFabric } from './sim-network'
 import { SimProcess, type SimProcessOptions } from './sim-process'
@@ -190,6 +191,15 @@ export class Simulation {
   /** Runs the world until `predicate` returns true. It is called after each event. */
   runUntil(predicate: () => boolean, limitMs = runLimitMs): Promise<void> {
     return this.driver.until(predicate, limitMs, 'runUntil')
+  }
+
+  /** Puts all machines to sleep until `wake`. A process that starts meanwhile is awake. */
+  suspend(clocks: SleepClocks): void {
+    for (const process of this.processes) process.suspend(clocks)
+  }
+
+  wake(): void {
+    for (const process of this.processes) process.wake()
   }
 
   /**

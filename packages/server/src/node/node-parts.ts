@@ -18,6 +18,7 @@ import {
   type TombstoneProof,
 } from '@cassiopeia/storage'
 import { ClockWatch } from '../base/clock/clock-watch'
+import { restAfterMs } from '../base/clock/rest'
 import { Stamper } from '../base/clock/stamper'
 import { Counters } from '../base/common/counters'
 import type { MemoryPlan } from '../base/common/memory-plan'
@@ -259,6 +260,7 @@ async function openParts(
     const stamperOptions = {
       tag: nodeTag(identity.nodeId),
       reserveAheadMs,
+      restAfterMs: restAfterMs(settings, ports),
       clockAheadMaxMs,
       clockWatch: new ClockWatch(members.length - 1, clockAheadMaxMs, ports.clock.earliestMs),
       newestMs: newest === undefined ? 0 : stampMs(newest, 0),

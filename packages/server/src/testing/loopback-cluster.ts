@@ -4,6 +4,7 @@ import {
   type Ports,
   silentLogger,
   temporaryDirectory,
+  UnsyncedDisk,
 } from '@cassiopeia/env'
 import { CassioError, formatAddress } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../base/common/options'
@@ -58,7 +59,7 @@ export class LoopbackCluster {
 
   /** @internal */
   static async startIn(layout: ClusterLayout): Promise<LoopbackCluster> {
-    const ports = nodePortsWithHttp({ logger: silentLogger })
+    const ports = { ...nodePortsWithHttp({ logger: silentLogger }), disk: new UnsyncedDisk() }
     for (let attempt = 1; ; attempt += 1) {
       const directory = await temporaryDirectory('cassiopeia')
       const addresses = await freeAddresses(layout.datacenters.length, ports)

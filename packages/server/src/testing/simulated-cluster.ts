@@ -253,6 +253,21 @@ export class SimulatedCluster {
   }
 
   /**
+   * Puts all machines to sleep until `wake`, those of the clients too, as when a laptop's lid is
+   * closed. Let time pass in between.
+   * @param clocks Which clocks count the sleep: 'both' the wall clock and the monotonic one, as on
+   *   macOS and Windows, or only the 'wall' clock, as on Linux.
+   */
+  suspend(clocks: 'both' | 'wall' = 'both'): void {
+    this.simulation.suspend(clocks)
+  }
+
+  /** Ends the sleep of all machines. */
+  wake(): void {
+    this.simulation.wake()
+  }
+
+  /**
    * Gives a node a slow processor, also after restarts: its work takes virtual time, about `factor`
    * times as much as on a real machine. With 0 it takes none, as at first.
    */

@@ -96,6 +96,10 @@ export class HybridClock {
     return frontMs + aheadMs / 2 > this.reservedMs ? frontMs + aheadMs : undefined
   }
 
+  isReserved(ms: number): boolean {
+    return ms <= this.reservedMs
+  }
+
   /** Call it when the reservation up to `ms` is on disk. */
   grant(ms: number): void {
     this.reservedMs = Math.max(this.reservedMs, ms)

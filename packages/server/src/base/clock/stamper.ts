@@ -19,6 +19,11 @@ export interface StamperOptions {
   /** The node's tag, 8 bytes. */
   readonly tag: Buffer
   readonly reserveAheadMs: number
+  /**
+   * After this time without a stamp, no more time is reserved, so that the disk can rest. The next
+   * stamp then waits for one sync. Default: never.
+   */
+  readonly restAfterMs?: number | undefined
   readonly clockAheadMaxMs: number
   /** Compares the peers' clocks with this node's. */
   readonly clockWatch: ClockWatch
@@ -66,6 +71,10 @@ export class Stamper {
   /** The value of `offsetMs` when the wall clock was last known to be right. */
   private rightOffsetMs = Number.NEGATIVE_INFINITY
   private readonly startedMs: number
+  /** The wall clock's time when a stamp was last asked for. */
+  private askedMs: number
+  /** Whether the reservation was left to run out, and has not been renewed since. */
+  private hasRested = false
   private closed = false
   private timer: Timer | undefined
   private waiting: (() => void)[] = []
@@ -79,6 +88,7 @@ export class Stamper {
   ) {
     const { wallMs, monotonicMs } = readBothClocks(ports.clock)
     this.startedMs = monotonicMs
+    this.askedMs = wallMs
     this.offsetMs = wallMs - monotonicMs
     this.check = new ClockCheck(options.clockWatch, ports.clock)
   }
@@ -160,7 +170,12 @@ export class Stamper {
    * @returns false if the stamp must wait: see `whenReady`.
    */
   stamp(target: Buffer, at: number, wallMs = this.ports.clock.wallMs()): boolean {
-    if (this.clock.next(this.timeAt(wallMs), target, at)) return true
+    const nowMs = this.timeAt(wallMs)
+    // With a reservation that has run out, the stamp would be as old as that reservation.
+    this.hasRested ||= this.isIdle(wallMs)
+    this.askedMs = wallMs
+    this.hasRested &&= !this.clock.isReserved(nowMs)
+    if (!this.hasRested && this.clock.next(nowMs, target, at)) return true
     void this.reserve()
     return false
   }
@@ -244,6 +259,8 @@ export class Stamper {
    * the others only to within a quarter of `clockAheadMaxMs`, so this much is added.
    */
   skipTo(ms: number): void {
+    // A time that the caller relies on must be reserved, so a rest ends.
+    this.askedMs = this.ports.clock.wallMs()
     if (ms < this.hybridMs) return
     const toMs = ms + Math.ceil(this.options.clockAheadMaxMs / 4) + 1
     this.clock.raise(toMs)
@@ -387,10 +404,25 @@ export class Stamper {
     return clockWatch.jumped || this.ports.clock.monotonicMs() < this.startedMs + ALONE_MS
   }
 
+  private isIdle(wallMs: number): boolean {
+    const { restAfterMs } = this.options
+    return restAfterMs !== undefined && wallMs - this.askedMs > restAfterMs
+  }
+
+  /**
+   * A stamp time that is ahead of the wall clock is known after a restart only from the
+   * reservation, so the node does not rest then.
+   */
+  private mayRest(): boolean {
+    const isNeeded = this.waiting.length > 0 || this.isDiskFull || this.time.isAhead
+    return !isNeeded && this.isIdle(this.ports.clock.wallMs())
+  }
+
   private watch(): void {
     this.timer = this.ports.timers.after(this.options.reserveAheadMs / 5, () => {
       this.compareClocks()
       if (this.isClockWrong()) this.release()
+      else if (this.mayRest()) this.hasRested = true
       else void this.reserve()
       this.watch()
     })
@@ -443,6 +475,7 @@ export class Stamper {
   private async grant(ms: number): Promise<void> {
     await this.persist((reservedMs) => this.reserved.extend(reservedMs), ms)
     this.clock.grant(ms)
+    this.hasRested = false
   }
 
   private async persist(write: (ms: number) => Promise<void>, ms: number): Promise<void> {

@@ -1,0 +1,19 @@
+import { type Ports, tuningOf } from '@cassiopeia/env'
+import { isLoopbackHost, parseAddress } from '@cassiopeia/protocol'
+
+const LOCAL_REST_AFTER_MS = 5_000
+/** Stands for never in the tuning, which has only whole numbers. */
+const NEVER_MS = 2 ** 31
+
+/**
+ * The value for `StamperOptions.restAfterMs`. A node that listens only on loopback most likely runs
+ * on a laptop, whose disk should rest. On a server no write should wait for a reservation.
+ */
+export function restAfterMs(
+  { listen }: { readonly listen: string },
+  ports: Pick<Ports, 'tuning'>,
+): number | undefined {
+  const usualMs = isLoopbackHost(parseAddress(listen).host) ? LOCAL_REST_AFTER_MS : NEVER_MS
+  const ms = tuningOf(ports).threshold('clock.rest-after-ms', usualMs, usualMs)
+  return ms === NEVER_MS ? undefined : ms
+}

@@ -1,0 +1,9 @@
+import type { History } from '../history'
+
+/** For how long all machines have slept between two times. No deadline can be kept meanwhile. */
+export function sleptMs({ plan, faults }: History, fromMs: number, toMs: number): number {
+  const begun = faults.find(({ kind }) => kind === 'sleep')
+  if (begun === undefined) return 0
+  const endMs = begun.atMs + plan.faults.find(({ kind }) => kind === 'sleep')!.forMs
+  return Math.max(0, Math.min(toMs, endMs) - Math.max(fromMs, begun.atMs))
+}
