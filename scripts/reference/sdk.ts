@@ -26,7 +26,7 @@ const SECTIONS: readonly Section[] = [
     exports: 'StoredValue',
   },
   { title: 'Atomic operations and transactions', calls: 'increment update transaction outcome' },
-  { title: 'Collections', calls: 'items itemPages stage' },
+  { title: 'Collections', calls: 'hashAt listAt setAt sortedSetAt items itemPages stage' },
   { title: 'Scans', calls: 'keys scan deletePrefix deleteAll' },
   { title: 'Watches and mirrors', calls: 'watch mirror' },
   { title: 'Locks and coordination', calls: 'coordination' },

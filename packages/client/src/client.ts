@@ -45,6 +45,11 @@ import {
   type WriteOptions,
   wantsStored,
 } from './call-options'
+import type { CollectionCalls } from './collections/collection-calls'
+import type { HashHandle } from './collections/hash-handle'
+import type { ListHandle } from './collections/list-handle'
+import type { SetHandle } from './collections/set-handle'
+import type { SortedSetHandle } from './collections/sorted-set-handle'
 import type { KeyLocation } from './connection/cluster-view'
 import { Session } from './connection/session'
 import { Coordination } from './coordination/coordination'
@@ -274,6 +279,48 @@ export class CassioClient {
     options: ItemsOptions = NO_OPTIONS,
   ): AsyncGenerator<ItemsPage<Item>, void> {
     return readPages(this.caller, encodeKey(key), options, this.settings)
+  }
+
+  /**
+   * Returns a handle that reads and changes the hash in a key. It sends no request yet.
+   * @example
+   * const pet = client.hashAt('pet:1:facts')
+   * await pet.setMany({ name: 'Momo', kind: 'cat' })
+   * await pet.increment('visits')
+   */
+  hashAt<Item extends string = string>(key: Key): HashHandle<Item> {
+    return new (loadHandles().HashHandle)(this.collectionCalls<Item>(key))
+  }
+
+  /**
+   * Returns a handle that reads and changes the list in a key. It sends no request yet.
+   * @example
+   * const queue = client.listAt('queue')
+   * await queue.push(['first', 'second'])
+   * await queue.shift() // 'first'
+   */
+  listAt<Item extends string = string>(key: Key): ListHandle<Item> {
+    return new (loadHandles().ListHandle)(this.collectionCalls<Item>(key))
+  }
+
+  /**
+   * Returns a handle that reads and changes the set in a key. It sends no request yet.
+   * @example
+   * await client.setAt<'new' | 'sale'>('book:1:tags').add('sale')
+   */
+  setAt<Item extends string = string>(key: Key): SetHandle<Item> {
+    return new (loadHandles().SetHandle)(this.collectionCalls<Item>(key))
+  }
+
+  /**
+   * Returns a handle that reads and changes the sorted set in a key. It sends no request yet.
+   * @example
+   * const board = client.sortedSetAt('board')
+   * await board.increment('Momo', 10)
+   * const best = await board.range(0, 9, { reverse: true })
+   */
+  sortedSetAt<Item extends string = string>(key: Key): SortedSetHandle<Item> {
+    return new (loadHandles().SortedSetHandle)(this.collectionCalls<Item>(key))
   }
 
   /**
@@ -890,6 +937,11 @@ export class CassioClient {
     return Math.min(BATCH_WINDOW, Math.ceil(this.settings.inFlightMax / 2))
   }
 
+  private collectionCalls<Item>(key: Key): CollectionCalls<Item> {
+    const { CollectionCalls } = loadHandles()
+    return new CollectionCalls(this.caller, this.atomic, Buffer.from(encodeKey(key)))
+  }
+
   private async runAll<I, T>(items: Iterable<I>, call: (item: I) => Promise<T>): Promise<T[]> {
     // Iterating over one key would take its characters or bytes for keys.
     if (typeof items === 'string' || items instanceof Uint8Array) {
@@ -920,6 +972,10 @@ function scanCallerOf(caller: Caller): ScanCaller {
     partitionOf: (key) => (caller.isInKeyspace ? 0 : caller.locate(key).partition),
     call: (method, params, options) => caller.call(method, params, -1, options),
   }
+}
+
+function loadHandles(): typeof import('./collections/handles') {
+  return require('./collections/handles')
 }
 
 function loadDiagnostics(): typeof import('./admin/diagnostics') {

@@ -191,6 +191,14 @@ export type {
   WriteOptions,
 } from './call-options'
 export { CassioClient } from './client'
+export type { HashHandle } from './collections/hash-handle'
+export type { ListHandle } from './collections/list-handle'
+export type { SetHandle } from './collections/set-handle'
+export type {
+  RankOptions,
+  ScoreRangeOptions,
+  SortedSetHandle,
+} from './collections/sorted-set-handle'
 export type { KeyLocation } from './connection/cluster-view'
 export type { ClientTlsOptions, CredentialFunction } from './connection/security'
 export type { Coordination, OnceOptions } from './coordination/coordination'

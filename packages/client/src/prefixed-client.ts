@@ -11,6 +11,10 @@ import {
   type WriteOptions,
 } from './call-options'
 import type { CassioClient } from './client'
+import type { HashHandle } from './collections/hash-handle'
+import type { ListHandle } from './collections/list-handle'
+import type { SetHandle } from './collections/set-handle'
+import type { SortedSetHandle } from './collections/sorted-set-handle'
 import type { KeyLocation } from './connection/cluster-view'
 import type { Entry, WriteReceipt } from './dispatch/answers'
 import type { DeletionReport } from './keys/batch'
@@ -97,6 +101,26 @@ export class PrefixedClient {
     options?: ItemsOptions,
   ): AsyncGenerator<ItemsPage<Item>, void> {
     return this.client.itemPages(this.whole(key), options)
+  }
+
+  /** A handle for the hash in a key, like `client.hashAt`. */
+  hashAt<Item extends string = string>(key: Key): HashHandle<Item> {
+    return this.client.hashAt(this.whole(key))
+  }
+
+  /** A handle for the list in a key, like `client.listAt`. */
+  listAt<Item extends string = string>(key: Key): ListHandle<Item> {
+    return this.client.listAt(this.whole(key))
+  }
+
+  /** A handle for the set in a key, like `client.setAt`. */
+  setAt<Item extends string = string>(key: Key): SetHandle<Item> {
+    return this.client.setAt(this.whole(key))
+  }
+
+  /** A handle for the sorted set in a key, like `client.sortedSetAt`. */
+  sortedSetAt<Item extends string = string>(key: Key): SortedSetHandle<Item> {
+    return this.client.sortedSetAt(this.whole(key))
   }
 
   /** Whether the key has a value. */

@@ -112,6 +112,7 @@ export {
   type RestoreReport,
   type RestoreStatus,
 } from './calls/backup-state-calls'
+export * from './calls/collection-commands'
 export {
   Call,
   type ControlMethod,

@@ -102,7 +102,13 @@ const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'leas
 /** Calls that a node holds until it has something to report. */
 const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
 /** Calls whose parameter `level` is their own consistency level. */
-const WITH_LEVEL: ReadonlySet<ControlMethod> = new Set(['touch', 'items', 'scan', 'scan-by-key'])
+const WITH_LEVEL: ReadonlySet<ControlMethod> = new Set([
+  'touch',
+  'items',
+  'collection-read',
+  'scan',
+  'scan-by-key',
+])
 /** The size that a control call is counted with. They are few and small. */
 const CALL_BYTES = 1024
 

@@ -9,6 +9,7 @@ import {
   cellKind,
   cellSize,
   encodeValue,
+  givenBytesOf,
   MessageType,
   type SerialParams,
   setCellExpiryMs,
@@ -109,5 +110,5 @@ export function valueBytesOf(body: Body): number {
   }
   if (body.method !== 'serial') return 0
   const { command } = body.params as SerialParams
-  return command.do === 'set' ? command.value.bytes.length : 0
+  return givenBytesOf(command)
 }

@@ -44,6 +44,7 @@ export const KEYED_CALLS: Readonly<Partial<Record<ControlMethod, KeyedCall>>> = 
   serial: KEY_CALL,
   touch: KEY_CALL,
   items: KEY_CALL,
+  'collection-read': KEY_CALL,
   stage: KEY_CALL,
   explain: KEY_CALL,
   scan: { enter: enterScanByPartition, leave: leaveScan },

@@ -68,6 +68,7 @@ export type ControlMethod =
   | 'scan'
   | 'touch'
   | 'items'
+  | 'collection-read'
   | 'stage'
   | 'pass-time'
   | 'scan-by-key'

@@ -1,6 +1,7 @@
 import type { Moment, StampText } from '../cells/serial-record'
 import type { CounterTerms } from '../values/counter'
 import type { GivenValue, StoredValue } from '../values/value'
+import { argumentBytes, type CollectionChange, type CollectionCommand } from './collection-commands'
 
 /**
  * The condition for a change of a key. If it does not hold, the key is unchanged and the answer
@@ -54,10 +55,21 @@ export type SerialCommand =
       readonly fence: Moment
       readonly when?: Pick<SerialCondition, 'unlessLeased'>
     }
+  /**
+   * Changes a collection by one of `COLLECTION_CHANGES`. Nodes of earlier releases refuse it with
+   * `MALFORMED_COMMAND`.
+   */
+  | ({ readonly do: 'collection' } & CollectionCommand<CollectionChange>)
   /** Like 'get', with a condition and without the value. It needs `FeatureLevel.leaseOwners`. */
   | { readonly do: 'check'; readonly when: Pick<SerialCondition, 'unlessLeased'> }
   /** Asks what became of an earlier operation. If that has not been done yet, it never will be. */
   | { readonly do: 'outcome'; readonly token: StampText }
+
+/** The size of the value or the items that a command brings. */
+export function givenBytesOf(command: SerialCommand): number {
+  if (command.do === 'collection') return argumentBytes(command)
+  return command.do === 'set' ? command.value.bytes.length : 0
+}
 
 /** The error message for a command that is malformed or unknown. */
 export const MALFORMED_COMMAND = 'the request about a key is malformed'
@@ -122,6 +134,11 @@ export interface SerialAnswer {
   readonly isLeased?: boolean
   /** The sum after an increment, in decimal digits. */
   readonly number?: string
+  /**
+   * The reply of the command 'collection' in RESP 2. Absent in the answer to a repeat if it was too
+   * large to be kept.
+   */
+  readonly reply?: Buffer
   /** After joining a line: it is known to consist of the new entry alone. */
   readonly isAlone?: boolean
   /**

@@ -59,7 +59,12 @@ import { LineEdits } from '../services/keys/line-edits'
 import type { NodeContext } from '../services/keys/node-context'
 import { readOnlyError } from '../services/keys/read-only'
 import { withoutHeaders } from '../services/keys/scanned-collections'
-import { answerSerial, levelIn, type SerialCallOptions } from '../services/keys/serial-call'
+import {
+  answerSerial,
+  type CollectionChanger,
+  levelIn,
+  type SerialCallOptions,
+} from '../services/keys/serial-call'
 import type { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader'
 import type { SqlService } from '../services/sql/sql-service'
@@ -99,6 +104,8 @@ export class NodeCalls {
   private readonly scanner: Scanner
   private readonly maps: MapCall
   private readonly lines = new LineEdits()
+  private readonly changeCollection: CollectionChanger = (...call) =>
+    loadHandleCommands().changeCollection(this.parts.redis, ...call)
   private diagnostics: Diagnostics | undefined
   /** Undefined until a backup or an export needs it. */
   private cuts: CutService | undefined
@@ -148,6 +155,9 @@ export class NodeCalls {
     if (method === 'touch' && settings.readOnly) throw readOnlyError()
     if (method === 'touch') return touch(keyService, params, node.wallMs(), deadlineMs)
     if (method === 'items') return answerItems(keyService, params, deadlineMs)
+    if (method === 'collection-read') {
+      return loadHandleCommands().readCollection(this.parts.redis, params, deadlineMs)
+    }
     if (method === 'stage') return loadStageCall().answerStage(node, params, deadlineMs)
     if (method === 'pass-time') return loadPassTime().passTime(this.parts, view, params, login)
     if (method === 'watch') return node.watches.answer(params, login)
@@ -305,6 +315,7 @@ export class NodeCalls {
       deadlineMs,
       isFirst,
       lines: this.lines,
+      changeCollection: this.changeCollection,
       keyspaces,
       epoch: (isFirst ? undefined : epochIn(params)) ?? keyspaces.epoch,
     }
@@ -463,4 +474,8 @@ function unknownMethod(method: string): never {
     'CASSIO_INVALID',
     `there is no method ${JSON.stringify(method.slice(0, 64))}`,
   )
+}
+
+function loadHandleCommands(): typeof import('../protocols/redis/handle-commands') {
+  return require('../protocols/redis/handle-commands')
 }

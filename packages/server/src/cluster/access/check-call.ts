@@ -2,6 +2,7 @@ import { CassioError, checkNotColocated } from '@cassiopeia/protocol'
 import type { Login } from './login'
 import { CALL_NEEDS } from './needs/calls'
 import type { KeyNeed } from './needs/need'
+import { REDIS_NEEDS } from './needs/redis'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -35,6 +36,8 @@ export function checkCall(login: Login, method: string, params: unknown): void {
     for (const each of listOf(writes)) checkKey('write', each?.key)
   } else if (method === 'serial' && (command as Fields | undefined)?.do === 'get') {
     checkKey('read', key)
+  } else if (method === 'serial' && (command as Fields | undefined)?.do === 'collection') {
+    checkKey(REDIS_NEEDS[String((command as Fields).name)] === 'write' ? 'write' : 'update', key)
   } else if (method === 'scan' || method === 'scan-by-key' || method === 'watch') {
     login.check('login', method)
   } else if (need === 'read' || need === 'write' || need === 'update') {

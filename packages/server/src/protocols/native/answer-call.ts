@@ -5,6 +5,7 @@ import {
   encodeResult,
   FRAME_OVERHEAD_BYTES,
   MessageType,
+  type SerialAnswer,
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { Link } from '../../base/transport/link'
@@ -15,7 +16,7 @@ const SMALL_BYTES = 256
 const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
 /**
  * Calls that may have changed something when they have a large result. The calls 'serial' and
- * 'transaction' return values only if they have changed nothing.
+ * 'transaction' return values only if they have changed nothing, except for items of collections.
  */
 const CHANGING: ReadonlySet<string> = new Set<ControlMethod>([
   ...(['resp', 'sql-write', 'sql-apply-schema', 'lease-take', 'lease-write'] as const),
@@ -30,8 +31,9 @@ export async function answerCall(
   outcome: Promise<unknown>,
 ): Promise<void> {
   try {
-    const result = encodeResult(id, await outcome)
-    const refusal = refusalOf(link, method, result.length)
+    const answer = await outcome
+    const result = encodeResult(id, answer)
+    const refusal = refusalOf(link, method, answer, result.length)
     if (refusal === undefined) link.send(MessageType.RESULT, result)
     else link.send(MessageType.FAULT, encodeFault(id, refusal))
   } catch (error) {
@@ -44,9 +46,15 @@ export async function answerCall(
 }
 
 /** Why a result cannot be sent. The call has been carried out by now. */
-function refusalOf(link: Link, method: string, bytes: number): CassioError | undefined {
+function refusalOf(
+  link: Link,
+  method: string,
+  answer: unknown,
+  bytes: number,
+): CassioError | undefined {
   if (bytes <= SMALL_BYTES) return undefined
-  const applied = CHANGING.has(method) ? 'unknown' : 'none'
+  const hasPopped = method === 'serial' && (answer as SerialAnswer).reply !== undefined
+  const applied = CHANGING.has(method) || hasPopped ? 'unknown' : 'none'
   if (bytes > RESULT_BYTES_MAX) {
     const message = `the answer has ${bytes} bytes, and at most ${RESULT_BYTES_MAX} can be sent`
     return new CassioError('CASSIO_VALUE_TOO_LARGE', message, { applied })

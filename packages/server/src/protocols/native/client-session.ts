@@ -92,6 +92,8 @@ const LEVEL_BITS = 4
 
 /** Calls on keys. They wait at the `RequestGate`, like GET and PUT. */
 const GATED_METHODS: ReadonlySet<string> = new Set(['serial', 'transaction', 'touch'])
+/** Calls besides scans whose answer may be as large as a page. */
+const PAGE_METHODS: ReadonlySet<string> = new Set(['items', 'collection-read', 'cut-page'])
 
 /** All hidden keys and those of keyspaces begin with this byte, and text never does. */
 const HIDDEN_FIRST_BYTE = 0xff
@@ -557,7 +559,7 @@ export class ClientSession implements LinkOwner, Requester {
       link.traces?.onCall(id, method, params)
       // A page's size is unknown until it is read.
       const isScan = method === 'scan' || method === 'scan-by-key'
-      const bytes = isScan || method === 'items' || method === 'cut-page' ? PAGE_BYTES_MAX : 0
+      const bytes = isScan || PAGE_METHODS.has(method) ? PAGE_BYTES_MAX : 0
       if (bytes > 0 && !link.hasBudgetFor(bytes)) {
         this.postpone({ id, bytes, serve: () => this.serveCall(id, body) })
         return

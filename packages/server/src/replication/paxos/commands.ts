@@ -12,7 +12,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from './advance'
 
-export type KeyCommand = Exclude<SerialCommand, { readonly do: 'outcome' | 'line' }>
+export type KeyCommand = Exclude<SerialCommand, { readonly do: 'outcome' | 'line' | 'collection' }>
 
 /**
  * Applies a command to the state of its key. The result of a change is short, because it is kept

@@ -7,6 +7,7 @@ import {
   ConsistencyLevel,
   checkSizes,
   compareStamps,
+  givenBytesOf,
   invariant,
   isHomeIn,
   type KeyLock,
@@ -592,7 +593,8 @@ export class SerialService {
   ): Promise<SerialAnswer | undefined> {
     const { calls } = this.parts
     const { command } = params
-    const isTooMuch = command.do === 'set' && !leader.hasBudgetFor(command.value.bytes.length)
+    const bringsData = command.do === 'set' || command.do === 'collection'
+    const isTooMuch = bringsData && !leader.hasBudgetFor(givenBytesOf(command))
     if (isTooMuch) return Promise.resolve(undefined)
     return this.askUntilSilent(leader, params, deadlineMs, (each, givenMs) =>
       calls.call(leader, 'serial', each, givenMs),
@@ -606,8 +608,7 @@ export class SerialService {
     luggage: Luggage,
     deadlineMs: number,
   ): Promise<HomeAnswer<SerialAnswer> | undefined> {
-    const { command } = params
-    const bytes = command.do === 'set' ? command.value.bytes.length : 0
+    const bytes = givenBytesOf(params.command)
     return this.askUntilSilent(leader, params, deadlineMs, (each, givenMs) => {
       const call = { ...luggage, method: 'serial', params: each } as const
       return this.home!.send(leader, call, bytes, this.parts.time.nowMs + givenMs)

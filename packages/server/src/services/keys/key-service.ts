@@ -672,9 +672,17 @@ export class KeyService {
     throw new CassioError('CASSIO_OVERLOADED', why, { applied })
   }
 
-  private changeOf<Reply>(key: Buffer, operation: KeyOperation<Reply>): Task['run'] {
+  /**
+   * Returns an operation as a task for the rounds of its key, under the limits of the node and of
+   * the key's keyspace.
+   * @param epoch `KeyspaceRules.epoch` at the client's node.
+   */
+  changeOf<Reply>(
+    key: Buffer,
+    operation: KeyOperation<Reply>,
+    epoch: number = this.owner.coordinator.shared.keyspaces.epoch,
+  ): Task['run'] {
     const { keyspaces } = this.owner.coordinator.shared
-    const { epoch } = keyspaces
     return (keyState, _, elements) => {
       keyspaces.check(key, epoch)
       const found = foundWith(elements!, key, keyState)

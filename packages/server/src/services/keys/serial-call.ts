@@ -1,5 +1,6 @@
 import {
   CassioError,
+  type CollectionCommand,
   type ConsistencyCode,
   ConsistencyLevel,
   checkSizes,
@@ -16,7 +17,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { SerialWrites } from '../../replication/coordinator/plain-operations'
-import type { Effect, KeyState } from '../../replication/paxos/advance'
+import type { Effect, KeyState, Task } from '../../replication/paxos/advance'
 import { found, type KeyCommand, perform } from '../../replication/paxos/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { LineEdits, RunOnKey } from './line-edits'
@@ -26,6 +27,20 @@ const NAME = /^[0-9a-f]{32}$/
 const FENCE = /^[0-9a-f]{16}$/
 const INTEGER = /^-?\d{1,19}$/
 
+/**
+ * Carries out a command on a collection.
+ * @param run Runs its task under the operation's name.
+ */
+export type CollectionChanger = (
+  key: Buffer,
+  command: CollectionCommand,
+  epoch: number,
+  run: (task: Task['run'], mayBeIdle: boolean) => Promise<SerialAnswer>,
+) => Promise<SerialAnswer>
+
+/** The answer to a repeat whose first result was too large to be kept. */
+const DONE: SerialAnswer = Object.freeze({ applied: true })
+
 export interface SerialCallOptions {
   readonly wallMs: number
   readonly valueBytesMax: number
@@ -34,6 +49,7 @@ export interface SerialCallOptions {
   /** The call comes from a client, and was not passed on by another node. */
   readonly isFirst: boolean
   readonly lines: LineEdits
+  readonly changeCollection: CollectionChanger
   readonly keyspaces: KeyspaceRules
   /** `KeyspaceRules.epoch` at the client's node, when the call began. */
   readonly epoch: number
@@ -116,6 +132,11 @@ async function carryOut(
   if (command.do === 'line') {
     const run: RunOnKey = (operation) => serial.run(key, operation, deadlineMs, name)
     answer = await options.lines.carryOut(key, command.edit, options, run)
+  } else if (command.do === 'collection') {
+    answer = await options.changeCollection(key, command, epoch, async (task, mayBeIdle) => {
+      const run = mayBeIdle && !isRepeat ? 'runUnlessIdle' : 'run'
+      return ((await serial[run](key, task, deadlineMs, name)) ?? DONE) as SerialAnswer
+    })
   } else {
     const operation = operationOf(key, withExpiry(key, command, options), keyspaces, epoch)
     // If a repeated operation has already been done, its own change may have made the condition
@@ -147,7 +168,7 @@ async function findSerial(
 /**
  * Finds out whether an operation took effect. If not, the key's record rules out that it ever will.
  */
-function findOutcome(
+async function findOutcome(
   serial: SerialService,
   key: Buffer,
   token: StampText,
@@ -157,7 +178,7 @@ function findOutcome(
   const forgotten: SerialAnswer = { applied: false, outcome: 'unknown' }
   const name = { tokens: [token], isRepeat: true, ifForgotten: forgotten }
   const operation = () => ({ result: notDone, isKept: true })
-  return serial.run(key, operation, deadlineMs, name) as Promise<SerialAnswer>
+  return ((await serial.run(key, operation, deadlineMs, name)) ?? DONE) as SerialAnswer
 }
 
 function parseParams(params: unknown): SerialParams {
@@ -183,6 +204,8 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
       return isCondition(command.when) && isValue(command.value as Partial<GivenValue> | undefined)
     case 'line':
       return Buffer.isBuffer(command.edit)
+    case 'collection':
+      return Array.isArray(command.args) && command.args.every(Buffer.isBuffer)
     case 'fence':
       return isFence(command.fence) && isCondition(command.when)
     case 'outcome':

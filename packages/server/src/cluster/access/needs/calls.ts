@@ -12,7 +12,9 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   stage: 'write',
   explain: 'read',
   items: 'read',
-  // Its command 'get' needs only 'read'. Others may answer with the value that they found.
+  'collection-read': 'read',
+  // Its command 'get' needs only 'read'. Others may answer with the value that they found. A
+  // command on a collection needs what it needs from a Redis client.
   serial: 'update',
   // Keys that it only reads need 'read', keys that it only writes need 'write'.
   transaction: 'update',

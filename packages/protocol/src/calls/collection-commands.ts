@@ -1,0 +1,46 @@
+import type { ConsistencyLevel } from '../cluster/consistency-level'
+
+/**
+ * The Redis commands that clients of the native protocol may run on one key. Those that read go in
+ * the call 'collection-read'. Those that change go in the command 'collection' of the call
+ * 'serial', where they have a name and take effect once.
+ */
+export const COLLECTION_READS = Object.freeze([
+  ...(['hget', 'hmget', 'hexists', 'hlen', 'lindex', 'lrange', 'llen'] as const),
+  ...(['sismember', 'scard', 'zscore', 'zrank', 'zrevrank', 'zrange', 'zcard'] as const),
+] as const)
+export const COLLECTION_CHANGES = Object.freeze([
+  ...(['hset', 'hsetnx', 'hdel', 'hincrby', 'sadd', 'srem', 'spop'] as const),
+  ...(['lpush', 'rpush', 'lpop', 'rpop', 'lset', 'lrem', 'ltrim'] as const),
+  ...(['zadd', 'zincrby', 'zrem', 'zremrangebyscore', 'zpopmin', 'zpopmax'] as const),
+] as const)
+export type CollectionRead = (typeof COLLECTION_READS)[number]
+export type CollectionChange = (typeof COLLECTION_CHANGES)[number]
+
+/** One command has at most this many items, so that it runs within a turn. */
+export const COMMAND_ITEMS_MAX = 10_000
+
+export interface CollectionCommand<Name extends string = string> {
+  readonly name: Name
+  /** The arguments after the key. */
+  readonly args: readonly Buffer[]
+}
+
+/** The call 'collection-read'. */
+export interface CollectionReadParams extends CollectionCommand<CollectionRead> {
+  readonly key: Buffer
+  readonly level: ConsistencyLevel
+}
+
+export interface CollectionReadAnswer {
+  /** The command's reply in RESP 2. */
+  readonly reply: Buffer
+}
+
+/** MessagePack needs at most this many bytes for an argument, besides its own. */
+const ARGUMENT_BYTES = 5
+
+/** The size of a command's arguments in a call. */
+export function argumentBytes({ args }: CollectionCommand): number {
+  return args.reduce((sum, { length }) => sum + length + ARGUMENT_BYTES, 0)
+}

@@ -1,0 +1,104 @@
+/**
+ * Runs Redis' commands on collections for the SDK's handles. The commands are those of the Redis
+ * protocol; only the way to them differs.
+ *
+ * A change runs in the rounds of its key under the client's name for it, so a repeat gets the first
+ * result. It never becomes a transaction, as a Redis command does that other nodes keep overtaking:
+ * a transaction does not record that name.
+ */
+
+import {
+  CassioError,
+  COLLECTION_CHANGES,
+  COLLECTION_READS,
+  COMMAND_ITEMS_MAX,
+  type CollectionCommand,
+  type CollectionReadAnswer,
+  type CollectionReadParams,
+  ConsistencyLevel,
+  type SerialAnswer,
+} from '@cassiopeia/protocol'
+import { parseKey } from '../../replication/coordinator/explainer'
+import type { FoundValue, KeyOperation } from '../../services/keys/key-operation'
+import type { CollectionChanger } from '../../services/keys/serial-call'
+import { COMMANDS } from './commands'
+import { encodeReply, ReplyError } from './protocol/reply'
+import type { RespGateway } from './resp-gateway'
+
+/** A read's reply is encoded in one turn and sent in one frame. `get` has the same limit. */
+const READ_BYTES_MAX = 4 * 1024 * 1024
+/** An item of a hash or a sorted set has two arguments. */
+const ARGUMENTS_MAX = 2 * COMMAND_ITEMS_MAX
+
+/** Serves a client's call 'collection-read'. @throws CassioError. */
+export async function readCollection(
+  gateway: RespGateway,
+  params: unknown,
+  deadlineMs: number,
+): Promise<CollectionReadAnswer> {
+  const key = parseKey(params)
+  const given = params as CollectionReadParams
+  if (!Object.hasOwn(ConsistencyLevel, String(given.level))) {
+    throw new CassioError('CASSIO_INVALID', 'the request names no level')
+  }
+  try {
+    const operation = planOf(gateway, key, given, COLLECTION_READS).operation
+    const use = (found: FoundValue | undefined) => ({
+      reply: encodeReply(operation(found).reply, 2, READ_BYTES_MAX),
+    })
+    const level = ConsistencyLevel[given.level]
+    const bytesOf = ({ reply }: CollectionReadAnswer) => reply.length
+    return await gateway.keyService.readInPlace(key, level, use, bytesOf, deadlineMs)
+  } catch (error) {
+    throw asCassioError(error)
+  }
+}
+
+/** Carries out the command 'collection' of the call 'serial'. @throws CassioError. */
+export async function changeCollection(
+  gateway: RespGateway,
+  ...[key, command, epoch, run]: Parameters<CollectionChanger>
+): Promise<SerialAnswer> {
+  const { keyService } = gateway
+  try {
+    const { operation, mayBeIdle } = planOf(gateway, key, command, COLLECTION_CHANGES)
+    const answering: KeyOperation<SerialAnswer> = (found) => {
+      const effect = operation(found)
+      const applied = effect.next !== undefined
+      return { ...effect, reply: { applied, reply: encodeReply(effect.reply, 2) } }
+    }
+    const answer = await run(keyService.changeOf(key, answering, epoch), mayBeIdle)
+    keyService.onChanged(key)
+    return answer
+  } catch (error) {
+    throw asCassioError(error)
+  }
+}
+
+/** @throws CassioError CASSIO_INVALID; ReplyError for wrong arguments. */
+function planOf(
+  gateway: RespGateway,
+  key: Buffer,
+  { name, args }: CollectionCommand,
+  allowed: readonly string[],
+) {
+  if (!allowed.includes(name)) {
+    throw new CassioError('CASSIO_INVALID', 'the request names no known command on a collection')
+  }
+  const { arity, plan, update } = COMMANDS.get(name)!.spec
+  const isList = Array.isArray(args) && args.length <= ARGUMENTS_MAX && args.every(Buffer.isBuffer)
+  // The arity counts the name and the key.
+  if (!isList || (arity < 0 ? args.length + 2 < -arity : args.length + 2 !== arity)) {
+    throw new CassioError('CASSIO_INVALID', `the arguments of ${name} are malformed`)
+  }
+  return { operation: plan!(args, gateway.planContext, key), mayBeIdle: update?.mayBeIdle === true }
+}
+
+function asCassioError(error: unknown): unknown {
+  if (!(error instanceof ReplyError)) return error
+  const { code, message } = error
+  const text = message.startsWith('WRONGTYPE')
+    ? 'the key has a value of another type'
+    : message.replace(/^ERR (CASSIO_\w+ )?/, '')
+  return new CassioError(code, text)
+}
