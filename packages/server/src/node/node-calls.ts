@@ -476,6 +476,6 @@ function unknownMethod(method: string): never {
   )
 }
 
-function loadHandleCommands(): typeof import('../protocols/redis/handle-commands') {
-  return require('../protocols/redis/handle-commands')
+function loadHandleCommands(): typeof import('../protocols/redis/commands/handle-commands') {
+  return require('../protocols/redis/commands/handle-commands')
 }

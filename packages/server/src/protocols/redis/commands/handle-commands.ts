@@ -18,12 +18,12 @@ import {
   ConsistencyLevel,
   type SerialAnswer,
 } from '@cassiopeia/protocol'
-import { parseKey } from '../../replication/coordinator/explainer'
-import type { FoundValue, KeyOperation } from '../../services/keys/key-operation'
-import type { CollectionChanger } from '../../services/keys/serial-call'
-import { COMMANDS } from './commands'
-import { encodeReply, ReplyError } from './protocol/reply'
-import type { RespGateway } from './resp-gateway'
+import { parseKey } from '../../../replication/coordinator/explainer'
+import type { FoundValue, KeyOperation } from '../../../services/keys/key-operation'
+import type { CollectionChanger } from '../../../services/keys/serial-call'
+import { encodeReply, ReplyError } from '../protocol/reply'
+import type { RespGateway } from '../resp-gateway'
+import { COMMANDS } from './.'
 
 /** A read's reply is encoded in one turn and sent in one frame. `get` has the same limit. */
 const READ_BYTES_MAX = 4 * 1024 * 1024
