@@ -275,7 +275,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   sync(): Promise<void> {
-    return this.perform('fdatasync', () => fs.fdatasync(this.descriptor))
+    return this.change('fdatasync', () => fs.fdatasync(this.descriptor))
   }
 
   truncate(length: number): Promise<void> {

@@ -89,6 +89,7 @@ onLinux('a paused owner without a lock of the system', () => {
       () => file.append(BYTES),
       () => file.preallocate(10),
       () => file.truncate(10),
+      () => file.sync(),
       () => disk.open(`${log}2`, 'create'),
       () => disk.link(log, `${log}2`),
       () => disk.rename(log, `${log}2`),
