@@ -75,6 +75,8 @@ export class Stamper {
   private askedMs: number
   /** Whether the reservation was left to run out, and has not been renewed since. */
   private hasRested = false
+  /** The stamp time at which the last rest ended. A grant from before a sleep lies below it. */
+  private restEndMs = 0
   private closed = false
   private timer: Timer | undefined
   private waiting: (() => void)[] = []
@@ -172,7 +174,10 @@ export class Stamper {
   stamp(target: Buffer, at: number, wallMs = this.ports.clock.wallMs()): boolean {
     const nowMs = this.timeAt(wallMs)
     // With a reservation that has run out, the stamp would be as old as that reservation.
-    this.hasRested ||= this.isIdle(wallMs)
+    if (this.isIdle(wallMs)) {
+      this.hasRested = true
+      this.restEndMs = nowMs
+    }
     this.askedMs = wallMs
     this.hasRested &&= !this.clock.isReserved(nowMs)
     if (!this.hasRested && this.clock.next(nowMs, target, at)) return true
@@ -475,7 +480,7 @@ export class Stamper {
   private async grant(ms: number): Promise<void> {
     await this.persist((reservedMs) => this.reserved.extend(reservedMs), ms)
     this.clock.grant(ms)
-    this.hasRested = false
+    this.hasRested &&= ms < this.restEndMs
   }
 
   private async persist(write: (ms: number) => Promise<void>, ms: number): Promise<void> {

@@ -24,13 +24,14 @@ class World {
     this.process = this.simulation.process('node')
   }
 
-  async open(newestMs = 0): Promise<void> {
+  async open(newestMs = 0, restAfterMs?: number): Promise<void> {
     const { simulation, process, peers, fatal } = this
     const { ports } = process
     this.watch = new ClockWatch(peers, TOLERANCE_MS)
     const options = {
       tag: Buffer.alloc(8, 1),
       reserveAheadMs: 1_000,
+      restAfterMs,
       clockAheadMaxMs: TOLERANCE_MS,
       clockWatch: this.watch,
       newestMs,
@@ -75,6 +76,23 @@ async function opened(seed: number, peers = 0): Promise<World> {
 }
 
 describe('stamper', () => {
+  test('stamper: a reservation from before a sleep is granted after it: the stamp is not that old', async () => {
+    const world = new World(1, 0)
+    await world.open(0, 5_000)
+    const { simulation, stamper } = world
+    const { reserved } = stamper as unknown as { reserved: { extend(): Promise<void> } }
+    let endSync = () => {}
+    jest.spyOn(reserved, 'extend').mockReturnValueOnce(new Promise((done) => (endSync = done)))
+    await simulation.advance(60_000)
+    const stamp = Buffer.alloc(STAMP_BYTES)
+    const write = (): unknown => stamper.stamp(stamp, 0) || stamper.whenReady(write)
+    const wokenMs = world.wallMs
+    write()
+    endSync()
+    await simulation.advance(500)
+    expect(stampMs(stamp, 0)).toBeGreaterThanOrEqual(Math.floor(wokenMs))
+  })
+
   test('stamper: the disk is full: it refuses, and resumes once there is space', async () => {
     const world = await opened(1)
     const { simulation, process } = world
