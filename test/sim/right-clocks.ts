@@ -1,17 +1,10 @@
 import type { Node } from '@cassiopeia/server'
 import type { Stamper } from '../../packages/server/src/base/clock/stamper'
+import { hasUncountedSleep } from './checkers/slept'
 import { type FaultKind, nodeName } from './faults'
 import type { History } from './history'
 
-const CLOCK_KINDS: readonly FaultKind[] = [
-  'skew',
-  'jump',
-  'drift',
-  'strobe',
-  'unset',
-  'farClocks',
-  'sleep',
-]
+const CLOCK_KINDS: readonly FaultKind[] = ['skew', 'jump', 'drift', 'strobe', 'unset', 'farClocks']
 
 /** As far as the rig looks into a node's stamper. */
 interface StamperInside {
@@ -26,6 +19,7 @@ interface StamperInside {
  */
 export function watchClock(index: number, node: Node, history: History): void {
   if (CLOCK_KINDS.some((kind) => history.plan.kinds.includes(kind))) return
+  if (hasUncountedSleep(history)) return
   const { stamper } = (node as unknown as { parts: { stamper: StamperInside } }).parts
   const { onPeerClocks } = stamper
   stamper.onPeerClocks = (...report) => {

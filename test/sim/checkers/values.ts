@@ -2,7 +2,7 @@ import { type History, type OperationRecord, stampMsOf } from '../history'
 import type { Violation } from '.'
 import { clockBounds } from './clocks'
 import { isRead } from './promises'
-import { sleptMs } from './slept'
+import { hasUncountedSleep, sleptMs } from './slept'
 
 /** How far a stamp may lie ahead of the clock of its node for other reasons than the clock. */
 const STAMP_SLACK_MS = 200
@@ -33,7 +33,11 @@ export function checkValues(history: History): Violation[] {
       report('failed-write-appeared', 'a write that failed without effect was read', write)
     }
     const lateMs = stampMsOf(read.stamp!) - history.epochMs - (write.invokeMs + write.timeoutMs)
-    if (lateMs > aheadMs + sleptMs(history, write.invokeMs, write.completeMs)) {
+    // Deadlines run on the monotonic clock, so they do not pass during a sleep that it does not count.
+    const uncountedMs = hasUncountedSleep(history)
+      ? sleptMs(history, write.invokeMs, write.completeMs)
+      : 0
+    if (lateMs > aheadMs + uncountedMs) {
       report('done-late', `stamped ${Math.round(lateMs)} ms after the call's deadline`, write)
     }
     const twin = byStamp.get(`${read.key} ${read.stamp}`)
