@@ -83,6 +83,8 @@ test('spare replicas: the other replica falls silent: only the first rounds wait
   await withCluster(THREE, async (cluster) => {
     const client = await RespClient.dial(cluster)
     const [partner] = await warm(cluster, client)
+    // The link must stay well below the hold. One slow packet would take as long as all rounds.
+    cluster.simulation.setLink({ latencyMinMs: 0.5, latencyMaxMs: 1, tailProbability: 0 })
     cluster.pause(partner)
     // A busy key has no prepares, so each turn also changes a new one.
     const change = (name: string) => Promise.all(['n', name].map((key) => client.ask('INCR', key)))

@@ -167,7 +167,7 @@ describe.each([1, 3])('all ways to change a number, concurrently, nodes: %s', (n
       const { cluster, ledger } = world
       const indexes = [...cluster.contactPoints.keys()]
       const mixed = world.mix()
-      await cluster.advance(20 + 40 * seed)
+      await cluster.advance(20 + 40 * (seed % 8))
       for (const index of indexes) {
         cluster.powerCut(index)
         // A client that only waits for an answer would never find out.
