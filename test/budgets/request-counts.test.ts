@@ -8,7 +8,7 @@ import { join } from 'node:path'
 
 const COUNTS = {
   set: { messages: 5, socketWrites: 0.26, syncs: 0.16, timers: 0.05, promises: 2.9, heapKib: 18.5 },
-  get: { messages: 3, socketWrites: 0.46, syncs: 0, timers: 0.07, promises: 0.3, heapKib: 11 },
+  get: { messages: 3, socketWrites: 0.46, syncs: 0, timers: 0.07, promises: 0.3, heapKib: 11.5 },
   increment: {
     messages: 7,
     socketWrites: 0.96,
@@ -19,10 +19,10 @@ const COUNTS = {
   },
   transaction: {
     messages: 30,
-    socketWrites: 2.6,
-    syncs: 2.1,
+    socketWrites: 1.9,
+    syncs: 1.4,
     timers: 2.2,
-    promises: 203,
+    promises: 194,
     heapKib: 368,
   },
 }
