@@ -30,7 +30,7 @@ function bundleAwsChain() {
 module.exports = {
   AWS_CHAIN,
   AWS_CHAIN_FILE,
-  /** By this `packages/env/src/node/aws-library.ts` finds it. */
+  /** By this `packages/env/src/node/assets/aws-library.ts` finds it. */
   awsChainDefine: { AWS_CHAIN_FILE: JSON.stringify(AWS_CHAIN_FILE) },
   bundleAwsChain,
 }

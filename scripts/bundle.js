@@ -93,7 +93,7 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
     entryPoints: {
       node: source('cli', 'node-main'),
       // What threads begin with is looked for beside the module that starts them.
-      'worker-thread': source('env', 'node/worker-thread'),
+      'worker-thread': source('env', 'node/threads/worker-thread'),
       'worker-entry': source('storage', 'worker-entry'),
     },
   })

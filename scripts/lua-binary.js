@@ -16,7 +16,7 @@ function copyLua(outdir) {
 module.exports = {
   BINARY,
   copyLua,
-  /** By this `packages/env/src/node/lua-binary.ts` finds it. */
+  /** By this `packages/env/src/node/assets/lua-binary.ts` finds it. */
   define: { LUA_FILE: JSON.stringify(LUA_FILE) },
   external: [BINARY],
   luaInputs: [PACKAGE],

@@ -7,7 +7,7 @@ const SQLITE_FILE = 'sqlite.wasm'
 module.exports = {
   SQLITE_BINARY,
   SQLITE_FILE,
-  /** By this `packages/env/src/node/sqlite-binary.ts` finds it. */
+  /** By this `packages/env/src/node/assets/sqlite-binary.ts` finds it. */
   sqliteDefine: { SQLITE_FILE: JSON.stringify(SQLITE_FILE) },
   sqliteInputs: ['node_modules/@sqlite.org/sqlite-wasm/package.json'],
 }

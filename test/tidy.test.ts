@@ -49,16 +49,30 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ],
 }
 
+/** A newcomer cannot survey a folder with more files than this. Subfolders do not count. */
+const FOLDER_FILES_MAX = 35
+
+/** The subfolders of a folder, and then the folder itself, whose files put them together. */
+const within = (folder: string, parts: readonly string[]): string[] => [
+  ...parts.map((part) => `${folder}/${part}`),
+  folder,
+]
+
 /**
  * The layers of packages/server/src from the bottom, each with its folders. A folder imports only
  * from those before it.
  */
 const SERVER_LAYERS = {
   base: ['common', 'telemetry', 'transport', 'clock'],
-  cluster: ['topology', 'gossip', 'access/needs', 'access', 'members', 'health'],
+  cluster: [
+    ...['topology', 'gossip', 'access/needs', 'access'],
+    ...within('members', ['rebalance', 'backups', 'plan']),
+    'health',
+  ],
   replication: [
-    ...['replica', 'hints', 'repair', 'headers', 'paxos', 'paxos/compat', 'transactions'],
-    ...['coordinator', 'streaming', 'watch'],
+    ...['replica', 'hints', 'repair', 'headers'],
+    ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
+    ...['paxos/compat', 'transactions', 'coordinator', 'streaming', 'watch'],
   ],
   services: [
     'reports',
@@ -80,7 +94,11 @@ const SERVER_LAYERS = {
     ...['redis/protocol', 'redis/data-types', 'redis/data-types/large'],
     ...['redis/data-types/large/sorted-set', 'redis/data-types/any-form'],
     ...['redis/arguments', 'redis/pubsub'],
-    ...['redis', 'redis/commands'],
+    'redis',
+    ...within('redis/commands', [
+      ...['common', 'lists', 'sorted-sets', 'blocking', 'sets', 'streams', 'strings'],
+      ...['server', 'connection', 'keys', 'scripting', 'acl'],
+    ]),
     ...['http/exchange', 'http/routes', 'http/files', 'http'],
   ],
 }
@@ -157,16 +175,16 @@ const PURE = [
   'packages/storage/src/engine/write/throttle.ts',
   'packages/storage/src/engine/versions/version.ts',
   'packages/storage/src/manifest/format.ts',
-  'packages/storage/src/table/block-builder.ts',
+  'packages/storage/src/table/writer/block-builder.ts',
   'packages/storage/src/table/block.ts',
-  'packages/storage/src/table/bloom-filter.ts',
-  'packages/storage/src/table/beginnings.ts',
-  'packages/storage/src/table/filter-pieces.ts',
+  'packages/storage/src/table/filters/bloom-filter.ts',
+  'packages/storage/src/table/filters/beginnings.ts',
+  'packages/storage/src/table/filters/filter-pieces.ts',
   'packages/storage/src/table/format.ts',
   'packages/storage/src/table/index-piece.ts',
-  'packages/storage/src/table/outline.ts',
+  'packages/storage/src/table/filters/outline.ts',
   'packages/storage/src/table/top-index.ts',
-  'packages/storage/src/table/locator.ts',
+  'packages/storage/src/table/filters/locator.ts',
   'packages/storage/src/table/separators.ts',
   'packages/storage/src/table/table-index.ts',
   'packages/server/src/protocols/http/exchange/conditions.ts',
@@ -187,7 +205,7 @@ const PURE = [
   'packages/server/src/protocols/redis/protocol/reply-order.ts',
   'packages/server/src/protocols/redis/protocol/request-reader.ts',
   'packages/server/src/protocols/redis/arguments/set-options.ts',
-  'packages/server/src/protocols/redis/commands/unsupported.ts',
+  'packages/server/src/protocols/redis/commands/common/unsupported.ts',
   'packages/server/src/replication/hints/hint-format.ts',
   'packages/server/src/replication/hints/gathered-batch.ts',
   'packages/server/src/replication/streaming/comparison-set.ts',
@@ -287,6 +305,15 @@ describe('tidy', () => {
         }
       }
     }
+  })
+
+  test('tidy: folders: none is crowded', () => {
+    const counts = new Map<string, number>()
+    for (const file of Object.keys(IMPORTS).flatMap(sources)) {
+      const folder = relative(root, dirname(file))
+      counts.set(folder, (counts.get(folder) ?? 0) + 1)
+    }
+    expect([...counts].filter(([, count]) => count > FOLDER_FILES_MAX)).toEqual([])
   })
 
   test('tidy: layers of the server: imports go down', () => {

@@ -116,7 +116,7 @@ function writeEntries(directory, { metafile }) {
 async function bundleThread(entry) {
   const result = await build({
     ...SETTINGS,
-    entryPoints: [source('env', 'node/worker-thread')],
+    entryPoints: [source('env', 'node/threads/worker-thread')],
     write: false,
     minifyWhitespace: true,
     plugins: [builtInModules(insideThread(entry))],
@@ -166,17 +166,17 @@ export const isOneFile = false
 export const [readBuiltIn, readBuiltInBytes, startBuiltIn] = []
 `
 
-/** Puts `contents` in the place of `packages/env/src/node/built-in.ts`, which looks for files. */
+/** Puts `contents` in the place of `env/src/node/assets/built-in.ts`, which looks for files. */
 function builtInModules(contents, { thread = '', sqlThread = '', page = '', awsChain = '' } = {}) {
   return {
     name: 'built-in-modules',
     setup({ onResolve, onLoad }) {
       const namespace = 'built-in'
       // A module of its own, so that only bundles that use SQLite contain it.
-      onLoad({ filter: /env.src.node.sqlite-binary\.ts$/ }, () => ({
+      onLoad({ filter: /env.src.node.assets.sqlite-binary\.ts$/ }, () => ({
         contents: "export { default as readSqliteBinary } from 'packed:sqlite'",
       }))
-      onLoad({ filter: /env.src.node.aws-library\.ts$/ }, () => ({ contents: AWS_LIBRARY }))
+      onLoad({ filter: /env.src.node.assets.aws-library\.ts$/ }, () => ({ contents: AWS_LIBRARY }))
       const files = {
         'packed:aws-chain': () => awsChain,
         'packed:thread': () => thread,

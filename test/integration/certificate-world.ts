@@ -3,7 +3,7 @@ import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import { nodePorts, silentLogger } from '@cassiopeia/env'
 import { type AuditEntry, parseAddress } from '@cassiopeia/protocol'
 import { type NodeOptions, startNode } from '@cassiopeia/server'
-import type { Openssl } from '../../packages/env/test/node/openssl'
+import type { Openssl } from '../../packages/env/test/node/tls/openssl'
 import { CLIENT_DEADLINES, type Cleanup, freePorts, LOCAL_HOST, until } from './world'
 
 export const SECRET = 'a-secret-that-is-long-enough'

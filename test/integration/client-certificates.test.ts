@@ -13,7 +13,7 @@ import {
   type Issued,
   NODE,
   Openssl,
-} from '../../packages/env/test/node/openssl'
+} from '../../packages/env/test/node/tls/openssl'
 import { deepOnly } from '../tiers'
 import { SECRET, startWithFiles } from './certificate-world'
 import { Cleanup, DEADLINE_MS, until } from './world'

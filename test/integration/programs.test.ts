@@ -10,7 +10,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
-import { identityOf, isRunning } from '../../packages/env/src/node/process-identity'
+import { identityOf, isRunning } from '../../packages/env/src/node/process/process-identity'
 import { CASSIO, Program, startNode } from './hosts'
 import { CLIENT_DEADLINES, Cleanup, LOCAL_HOST, until } from './world'
 

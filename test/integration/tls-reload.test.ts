@@ -8,7 +8,7 @@ import {
   type Issued,
   NODE,
   Openssl,
-} from '../../packages/env/test/node/openssl'
+} from '../../packages/env/test/node/tls/openssl'
 import { SECRET, startWithFiles } from './certificate-world'
 import { Cleanup } from './world'
 

@@ -16,8 +16,8 @@ async function run({ sizes, report, dist }) {
   const absent = texts(sizes.filterKeys, absentKey)
   measure(() => BloomFilter.create(present.length, ERROR_RATE), present, absent, 'library', report)
 
-  // Inside the package, so that a build may lack it. Earlier releases name it filter.js.
-  const filter = ['table/bloom-filter.js', 'table/filter.js']
+  // Inside the package, so that a build may lack it. Earlier releases have the other paths.
+  const filter = ['table/filters/bloom-filter.js', 'table/bloom-filter.js', 'table/filter.js']
     .map((path) => resolve(dist, path))
     .find((path) => existsSync(path))
   const protocol = resolve(dist, '../../protocol/dist/index.js')

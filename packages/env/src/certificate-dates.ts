@@ -1,5 +1,5 @@
 import { formatTime } from './format'
-import { CERTIFICATE_PROBLEMS, type CertificateInfo } from './tls'
+import { CERTIFICATE_PROBLEMS, type CertificateInfo } from './ports/tls'
 
 /**
  * Why a chain is not valid at this time, as a value of `PeerCertificate.problem`.

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Timers } from './timers'
+import type { Timers } from './ports/timers'
 
 /** A step takes about 2 ms. */
 const STEP_BYTES = 1024 * 1024

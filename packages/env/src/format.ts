@@ -1,4 +1,4 @@
-import type { Address } from './network'
+import type { Address } from './ports/network'
 
 /** 'host:port', with brackets around an IPv6 host: '[::1]:9042'. For logs, errors and map keys. */
 export function formatAddress({ host, port }: Address): string {

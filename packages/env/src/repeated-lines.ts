@@ -1,5 +1,5 @@
-import type { LogFields, Logger } from './logger'
-import type { Timer, Timers } from './timers'
+import type { LogFields, Logger } from './ports/logger'
+import type { Timer, Timers } from './ports/timers'
 
 /** How long repetitions are counted before the next line. */
 const INTERVAL_MS = 10_000

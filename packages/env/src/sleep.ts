@@ -1,4 +1,4 @@
-import type { Timers } from './timers'
+import type { Timers } from './ports/timers'
 
 /** Resolves after `ms` milliseconds. */
 export function sleep(timers: Pick<Timers, 'after'>, ms: number): Promise<void> {

@@ -1,4 +1,4 @@
-import type { Timers } from './timers'
+import type { Timers } from './ports/timers'
 
 /** Runs jobs in the order of their arrival, and only a few in each turn of the event loop. */
 export class TurnQuota {

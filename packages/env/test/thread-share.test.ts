@@ -1,4 +1,4 @@
-import { DiskPace } from '../src/disk-pace'
+import { DiskPace } from '../src/ports/disk-pace'
 import { ThreadShare } from '../src/thread-share'
 
 /** Enters the share, and records the names of those that have begun. */

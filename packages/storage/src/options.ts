@@ -6,7 +6,7 @@ import {
 } from '@cassiopeia/protocol'
 import { PROVEN_ALONE, type TombstoneProof } from './delete-log/tombstone-proof'
 import type { PartitionOf } from './memtable/key-bytes'
-import { areBeginningRules, type BeginningRule, TEXT_KEYS } from './table/beginnings'
+import { areBeginningRules, type BeginningRule, TEXT_KEYS } from './table/filters/beginnings'
 import type { Compression } from './table/table-info'
 
 /**

@@ -11,18 +11,21 @@ import {
   WriteCore,
   WriteStep,
 } from '../../../packages/server/src/replication/coordinator/write-core'
-import type { Task } from '../../../packages/server/src/replication/paxos/advance'
-import { Hedges } from '../../../packages/server/src/replication/paxos/hedges'
-import { type LastCell, LastCells } from '../../../packages/server/src/replication/paxos/last-cells'
-import { Tally } from '../../../packages/server/src/replication/paxos/phase'
-import { SerialCoordinator } from '../../../packages/server/src/replication/paxos/serial-coordinator'
-import { SerialReplica } from '../../../packages/server/src/replication/paxos/serial-replica'
+import { SerialReplica } from '../../../packages/server/src/replication/paxos/acceptor/serial-replica'
+import type { Task } from '../../../packages/server/src/replication/paxos/operations/advance'
+import { Hedges } from '../../../packages/server/src/replication/paxos/proposer/hedges'
+import {
+  type LastCell,
+  LastCells,
+} from '../../../packages/server/src/replication/paxos/proposer/last-cells'
+import { Tally } from '../../../packages/server/src/replication/paxos/proposer/phase'
+import { SerialCoordinator } from '../../../packages/server/src/replication/paxos/proposer/serial-coordinator'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import {
   type Step,
   type StepSink,
   TAKEN,
-} from '../../../packages/server/src/replication/paxos/step'
+} from '../../../packages/server/src/replication/paxos/steps/step'
 import { MovedPromises } from '../../../packages/server/src/replication/repair/moved-promises'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { PromiseLog } from '../../../packages/server/src/replication/replica/promise-log'

@@ -8,7 +8,7 @@ import { GenerationMemory } from '../../../packages/server/src/replication/heade
 import { Header, HeaderValue } from '../../../packages/server/src/replication/headers/header'
 import { Headers } from '../../../packages/server/src/replication/headers/headers'
 import { KnownElements } from '../../../packages/server/src/replication/headers/known-elements'
-import { SoleReplica } from '../../../packages/server/src/replication/paxos/sole-replica'
+import { SoleReplica } from '../../../packages/server/src/replication/paxos/proposer/sole-replica'
 import { TransactionKeys } from '../../../packages/server/src/services/keys/transaction-keys'
 import { type PlantedBug, replace } from './planted-bug'
 

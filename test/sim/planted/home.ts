@@ -1,9 +1,9 @@
 import { ElementSession } from '../../../packages/server/src/replication/headers/element-session'
-import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/outside-replicas'
-import { PlainGuard } from '../../../packages/server/src/replication/paxos/plain-guard'
+import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/home/outside-replicas'
+import { PlainGuard } from '../../../packages/server/src/replication/paxos/home/plain-guard'
+import { TurnQueue } from '../../../packages/server/src/replication/paxos/proposer/turn-queue'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
-import { TripTimes } from '../../../packages/server/src/replication/paxos/trip-times'
-import { TurnQueue } from '../../../packages/server/src/replication/paxos/turn-queue'
+import { TripTimes } from '../../../packages/server/src/replication/paxos/steps/trip-times'
 import { TransactionCoordinator } from '../../../packages/server/src/replication/transactions/transaction-coordinator'
 import {
   type AwayTransaction,
@@ -15,7 +15,7 @@ const HOME = ['packages/server/test/replication/paxos/home']
 const WIDE_HOME = ['packages/server/test/replication/paxos/wide-home']
 const TURNS = ['packages/server/test/replication/paxos/turns']
 
-/** The three rules of `paxos/home.ts`, each left out. */
+/** The three rules of `paxos/home/home.ts`, each left out. */
 export const withoutRule: Readonly<Record<1 | 2 | 3, PlantedBug['plant']>> = {
   1: () => replace(OutsideReplicas, 'newestPlain', () => async () => undefined),
   2: () => replace(OutsideReplicas, 'store', () => async () => {}),

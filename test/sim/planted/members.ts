@@ -1,7 +1,7 @@
 import type { Disk } from '@cassiopeia/env'
 import { ReplicaQuorum, type RowQuorum } from '../../../packages/protocol/src'
 import { LevelRaiser } from '../../../packages/server/src/cluster/members/feature-level-raiser'
-import { RackSpread } from '../../../packages/server/src/cluster/members/rack-spread'
+import { RackSpread } from '../../../packages/server/src/cluster/members/rebalance/rack-spread'
 import { Authority } from '../../../packages/server/src/cluster/topology/authority'
 import type { ClusterView } from '../../../packages/server/src/cluster/topology/cluster-view'
 import { FoundingGuard } from '../../../packages/server/src/cluster/topology/founding-guard'

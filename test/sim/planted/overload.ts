@@ -5,7 +5,7 @@ import { BusyReplicas } from '../../../packages/server/src/replication/coordinat
 import { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
 import { RequestGate } from '../../../packages/server/src/replication/coordinator/request-gate'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
-import { StepSender } from '../../../packages/server/src/replication/paxos/step-sender'
+import { StepSender } from '../../../packages/server/src/replication/paxos/steps/step-sender'
 import { AtomicShare } from '../../../packages/server/src/replication/replica/atomic-share'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 

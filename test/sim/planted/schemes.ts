@@ -4,9 +4,9 @@ import {
   type ReplicaRow,
   type RowQuorum,
 } from '../../../packages/protocol/src'
-import { Handover } from '../../../packages/server/src/cluster/members/handover'
-import { majoritiesOf } from '../../../packages/server/src/cluster/members/row-moves'
-import { SchemeSteps } from '../../../packages/server/src/cluster/members/scheme-steps'
+import { Handover } from '../../../packages/server/src/cluster/members/rebalance/handover'
+import { majoritiesOf } from '../../../packages/server/src/cluster/members/rebalance/row-moves'
+import { SchemeSteps } from '../../../packages/server/src/cluster/members/rebalance/scheme-steps'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
 import { MovingRows } from '../../../packages/server/src/replication/streaming/moving-rows'

@@ -23,8 +23,8 @@ import {
   SLOT_WORDS,
 } from '../../../packages/storage/src/memtable/memtable'
 import { MergeIterator } from '../../../packages/storage/src/merge/merge-iterator'
-import { KeyFilter } from '../../../packages/storage/src/table/bloom-filter'
-import { OutlineBuilder } from '../../../packages/storage/src/table/outline'
+import { KeyFilter } from '../../../packages/storage/src/table/filters/bloom-filter'
+import { OutlineBuilder } from '../../../packages/storage/src/table/filters/outline'
 import { OpenedBlock } from '../../../packages/storage/src/table/table-file'
 import type { CellLocation } from '../../../packages/storage/src/values/reference'
 import { all, LOST, type PlantedBug, replace, replaceStatic } from './planted-bug'

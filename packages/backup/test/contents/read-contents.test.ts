@@ -15,7 +15,7 @@ import { type Change, ChangeList } from '../../../server/src/replication/headers
 import type { Collection } from '../../../server/src/replication/headers/collection'
 import { Generation } from '../../../server/src/replication/headers/generation'
 import { Header } from '../../../server/src/replication/headers/header'
-import type { KeyState } from '../../../server/src/replication/paxos/advance'
+import type { KeyState } from '../../../server/src/replication/paxos/operations/advance'
 import * as records from '../../../server/src/replication/transactions/transaction-record'
 import * as leases from '../../../server/src/services/leases/lease-record'
 import { type ContentsOptions, MemoryCells, readContents, readKeys } from '../../src'

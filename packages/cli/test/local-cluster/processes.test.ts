@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isRunning, startIdentified } from '@cassiopeia/env'
 import { IS_WINDOWS, testIf } from '../../../../test/needs'
-import { newStopPipe } from '../../../env/src/node/stop-pipe'
+import { newStopPipe } from '../../../env/src/node/process/stop-pipe'
 import { logTail } from '../../src/local-cluster/log-tail'
 import { readState, writeState } from '../../src/local-cluster/state-file'
 import { isNodeRunning, stopCluster, stopProcesses } from '../../src/local-cluster/stop-processes'
 
-const STOP_PIPE = join(__dirname, '../../../env/dist/node/stop-pipe.js')
+const STOP_PIPE = join(__dirname, '../../../env/dist/node/process/stop-pipe.js')
 /** What a node does when it is asked to stop. */
 const OBEYS = `
   const stop = () => process.exit(7)

@@ -1,7 +1,7 @@
-import type { AwsCredentialChain } from '../aws-credentials'
-import type { HttpClient } from '../http-client'
-import { type AwsRequest, loadAwsLibrary } from './aws-library'
-import { namesProxy, proxyFor } from './proxy-variables'
+import type { AwsCredentialChain } from '../ports/aws-credentials'
+import type { HttpClient } from '../ports/http-client'
+import { type AwsRequest, loadAwsLibrary } from './assets/aws-library'
+import { namesProxy, proxyFor } from './network/proxy-variables'
 
 const REQUEST_MS = 20_000
 /** An answer has one set of credentials, which takes a few KiB. */

@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks'
-import type { Clock } from '../clock'
+import type { Clock } from '../ports/clock'
 import { withRealTime } from '../program-scope'
 
 /**

@@ -1,15 +1,15 @@
 import { scrypt } from 'node:crypto'
-import { type Logger, silentLogger } from '../logger'
-import type { Ports } from '../ports'
+import { type Logger, silentLogger } from '../ports/logger'
+import type { Ports } from '../ports/ports'
 import { ProgramScope } from '../program-scope'
+import { NodeDisk } from './disk/node-disk'
+import { TcpNetwork } from './network/tcp-network'
 import { NodeClock } from './node-clock'
-import { NodeDisk } from './node-disk'
 import { NodeRandom } from './node-random'
 import { NodeTimers } from './node-timers'
-import { NodeUsage } from './node-usage'
-import { TcpNetwork } from './tcp-network'
-import { hashInPool } from './thread-pool'
-import { ThreadWorkers } from './thread-workers'
+import { NodeUsage } from './process/node-usage'
+import { hashInPool } from './threads/thread-pool'
+import { ThreadWorkers } from './threads/thread-workers'
 
 /**
  * The ports of the real world: this machine's clock, timers, random numbers, files, TCP and

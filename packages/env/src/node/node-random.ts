@@ -1,5 +1,5 @@
 import { randomBytes, randomFillSync } from 'node:crypto'
-import type { Random } from '../random'
+import type { Random } from '../ports/random'
 
 /**
  * How many words to fetch from the system at a time. Fetching each one alone would take a

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks'
+import type { Timer, Timers } from '../ports/timers'
 import { withRealTime } from '../program-scope'
-import type { Timer, Timers } from '../timers'
 
 /** The longest delay that setTimeout accepts. It turns a longer one into 1 ms. */
 const delayMaxMs = 2 ** 31 - 1

@@ -1,11 +1,11 @@
 import { promises } from 'node:fs'
 import { homedir } from 'node:os'
-import type { Logger } from '../logger'
-import type { Ports } from '../ports'
+import type { Logger } from '../ports/logger'
+import type { Ports } from '../ports/ports'
 import { nodeAwsChain } from './aws-chain'
-import { nodeHttpClient } from './node-http-client'
+import { nodeHttpClient } from './network/node-http-client'
 import { nodePorts } from './node-ports'
-import { NodeProfiler } from './node-profiler'
+import { NodeProfiler } from './v8/node-profiler'
 
 /** `nodePorts`, and those for buckets, collectors and profiles, which the SDK does not contain. */
 export function nodePortsWithHttp(options: { logger?: Logger } = {}): Ports {

@@ -3,7 +3,7 @@
  * So an additional number in one stream changes no other stream, and a failing run stays similar
  * while it is being shrunk.
  */
-import type { Random } from '../random'
+import type { Random } from '../ports/random'
 
 /** Cached, because this is a hot path and globals are slow in a test's vm context. */
 const { imul } = Math

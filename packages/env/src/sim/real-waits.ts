@@ -1,4 +1,4 @@
-import { emitWarning } from '../node/process-warning'
+import { emitWarning } from '../node/process/process-warning'
 
 // Saved before it is replaced.
 const realNowMs = performance.now.bind(performance)

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock'
+import type { Clock } from '../ports/clock'
 import type { Scheduler } from './scheduler'
 
 /** The clocks that count a machine's sleep: 'both' on macOS and Windows, 'wall' on Linux. */

@@ -1,5 +1,5 @@
 import { drainHighWaterBytes } from '../format'
-import type { Connection, ConnectionHandlers } from '../network'
+import type { Connection, ConnectionHandlers } from '../ports/network'
 import { systemError } from '../system-error'
 import type { Incarnation, SimEvent } from './incarnation'
 import { hashBytes } from './keyed-random'

@@ -1,4 +1,4 @@
-import type { Disk, DiskFile, DiskLock } from '../disk'
+import type { Disk, DiskFile, DiskLock } from '../ports/disk'
 import { systemError } from '../system-error'
 import { ThreadShare } from '../thread-share'
 import type { DiskFault } from './disk-faults'

@@ -1,6 +1,6 @@
-import type { HttpClient, HttpClientRequest, HttpClientResponse } from '../http-client'
+import type { HttpClient, HttpClientRequest, HttpClientResponse } from '../ports/http-client'
+import type { Timers } from '../ports/timers'
 import { systemError } from '../system-error'
-import type { Timers } from '../timers'
 import type { Scheduler } from './scheduler'
 
 /** How long a request or a response is on its way. */

@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../logger'
+import type { LogFields, Logger } from '../ports/logger'
 
 export interface LogLine {
   readonly timeMs: number

@@ -1,4 +1,4 @@
-import type { Timer, Timers } from '../timers'
+import type { Timer, Timers } from '../ports/timers'
 import type { Incarnation, SimEvent } from './incarnation'
 import type { KeyedRandom } from './keyed-random'
 import type { Scheduler } from './scheduler'

@@ -1,5 +1,5 @@
-import type { Channel, Connection, ConnectionHandlers } from '../network'
-import { type DialTls, noTlsError, refusalOf, TLS_FIRST_BYTE, type TlsContext } from '../tls'
+import type { Channel, Connection, ConnectionHandlers } from '../ports/network'
+import { type DialTls, noTlsError, refusalOf, TLS_FIRST_BYTE, type TlsContext } from '../ports/tls'
 import type { SimConnection } from './sim-connection'
 import {
   hashOf,

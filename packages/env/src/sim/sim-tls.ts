@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { datesProblem } from '../certificate-dates'
-import type { Clock } from '../clock'
-import type { Disk } from '../disk'
+import type { Clock } from '../ports/clock'
+import type { Disk } from '../ports/disk'
 import {
   CERTIFICATE_PROBLEMS,
   type CertificateInfo,
@@ -12,7 +12,7 @@ import {
   type TlsContext,
   type TlsFiles,
   type TlsMaterial,
-} from '../tls'
+} from '../ports/tls'
 
 /**
  * The faults of a handshake. The first three change the certificate that the dialler sees.

@@ -1,4 +1,4 @@
-import type { Tuning } from '../tuning'
+import type { Tuning } from '../ports/tuning'
 import { KeyedRandom, type Seed } from './keyed-random'
 
 /**

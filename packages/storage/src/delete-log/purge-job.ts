@@ -8,7 +8,7 @@ import { openCursors } from '../jobs/open-cursors'
 import { cellKeyHash } from '../memtable/key-bytes'
 import { MergeIterator } from '../merge/merge-iterator'
 import { TableKind } from '../table/table-info'
-import type { TableWriter } from '../table/table-writer'
+import type { TableWriter } from '../table/writer/table-writer'
 import { Purger } from './purger'
 
 /**

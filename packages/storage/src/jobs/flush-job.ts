@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import { SortedEntries } from '../merge/sort-entries'
 import { TableKind } from '../table/table-info'
-import type { TableWriter } from '../table/table-writer'
+import type { TableWriter } from '../table/writer/table-writer'
 import { REFERENCE_BYTES, writeReference } from '../values/reference'
 import { type FlushJob, type JobResult, NOTHING_PURGED } from './job'
 import { JobOutput } from './job-output'

@@ -3,8 +3,8 @@ import { tableName, valueFileName } from '../file-names'
 import { syncDirectory } from '../file-operations'
 import type { ValueFileInfo } from '../manifest/format'
 import { type TableInfo, TableKind, type TableSettings } from '../table/table-info'
-import { TableWriter } from '../table/table-writer'
-import { WriterMemory } from '../table/writer-memory'
+import { TableWriter } from '../table/writer/table-writer'
+import { WriterMemory } from '../table/writer/writer-memory'
 import { ValueWriter } from '../values/value-writer'
 
 /** Where and how a job writes its tables. */

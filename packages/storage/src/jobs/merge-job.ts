@@ -12,7 +12,7 @@ import { Purger } from '../delete-log/purger'
 import { MergeIterator } from '../merge/merge-iterator'
 import { copyKey, type Position } from '../table/position'
 import { TableKind } from '../table/table-info'
-import type { TableWriter } from '../table/table-writer'
+import type { TableWriter } from '../table/writer/table-writer'
 import { clearReferenceFlag } from '../values/reference'
 import {
   type JobResult,

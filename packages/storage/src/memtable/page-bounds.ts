@@ -1,5 +1,5 @@
 import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf } from '@cassiopeia/protocol'
-import { PrefixFilter } from '../table/prefix-filter'
+import { PrefixFilter } from '../table/filters/prefix-filter'
 import { commonPrefix } from './key-bytes'
 import { type Memtable, PAGE_BITS } from './memtable'
 import { compareSlots } from './sorted-slots'

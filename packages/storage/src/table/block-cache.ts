@@ -1,5 +1,5 @@
 import { invariant } from '@cassiopeia/protocol'
-import { FILTER_PIECE_BYTES } from './filter-pieces'
+import { FILTER_PIECE_BYTES } from './filters/filter-pieces'
 
 /**
  * The piece number of a table's top index, or in format 1 of its index with its filter or locator.

@@ -1,5 +1,5 @@
 import { crc32, STAMP_BYTES } from '@cassiopeia/protocol'
-import { LOCATOR_PROBES } from './filter-pieces'
+import { LOCATOR_PROBES } from './filters/filter-pieces'
 import type { TableInfo, TableKind } from './table-info'
 
 /**

@@ -1,6 +1,6 @@
 import { readUint32 } from '@cassiopeia/protocol'
+import { NumberList } from '../number-list'
 import { type CellTimes, TimesSeen } from './cell-times'
-import { NumberList } from './number-list'
 import type { BlockIndex } from './table-index'
 
 /**

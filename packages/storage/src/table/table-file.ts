@@ -2,7 +2,8 @@ import { type Disk, type DiskFile, systemCode } from '@cassiopeia/env'
 import { inflateBlock } from '@cassiopeia/protocol'
 import type { TableDamage } from '../jobs/job'
 import { blockFault } from './block'
-import { KeyFilter } from './bloom-filter'
+import { KeyFilter } from './filters/bloom-filter'
+import { KeyLocator } from './filters/locator'
 import {
   BlockKind,
   Codec,
@@ -17,7 +18,6 @@ import {
   type TableLayout,
 } from './format'
 import { isIndexPiece } from './index-piece'
-import { KeyLocator } from './locator'
 import { TableIndex } from './table-index'
 import type { TableInfo } from './table-info'
 import { TopIndex } from './top-index'

@@ -1,7 +1,7 @@
+import { wordsOf } from '../words'
 import type { CellTimes } from './cell-times'
 import type { Position } from './position'
 import { Separators } from './separators'
-import { wordsOf } from './words'
 
 /** The entries of consecutive blocks: the index of format 1, or a piece of format 2. */
 export interface BlockIndex {

@@ -1,5 +1,5 @@
 import type { ValueFileId } from '../values/value-file-id'
-import type { BeginningRule } from './beginnings'
+import type { BeginningRule } from './filters/beginnings'
 import type { Position } from './position'
 
 /** The contents of a table: cells with values, or the tombstones of the delete log. */

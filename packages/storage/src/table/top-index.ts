@@ -1,6 +1,6 @@
-import { type BeginningRule, decodeRules, encodeRules } from './beginnings'
 import type { CellTimes } from './cell-times'
-import type { PieceShape } from './filter-pieces'
+import { type BeginningRule, decodeRules, encodeRules } from './filters/beginnings'
+import type { PieceShape } from './filters/filter-pieces'
 import { FRAME_HEADER_BYTES } from './format'
 import type { Position } from './position'
 import { TableIndex, TableIndexBuilder } from './table-index'

@@ -2,7 +2,7 @@ import type { Disk, DiskFile } from '@cassiopeia/env'
 import { crc32 } from '@cassiopeia/protocol'
 import { valueFileName } from '../file-names'
 import { syncFile } from '../file-operations'
-import { OutputBuffer, OutputChunks } from '../table/output-buffer'
+import { OutputBuffer, OutputChunks } from '../table/writer/output-buffer'
 import type { CellLocation } from './reference'
 import { type ValueFileId, writtenFile } from './value-file-id'
 

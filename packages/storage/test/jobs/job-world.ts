@@ -23,7 +23,7 @@ import { runStoreJob } from '../../src/jobs/run-job'
 import { comparePositions, type Position } from '../../src/table/position'
 import { TableCursor } from '../../src/table/table-cursor'
 import { type TableInfo, TableKind, type TableSettings } from '../../src/table/table-info'
-import { TableWriter } from '../../src/table/table-writer'
+import { TableWriter } from '../../src/table/writer/table-writer'
 import { simulate } from '../support'
 
 export const DIRECTORY = '/data/tables'

@@ -12,7 +12,7 @@ import {
   type RecordBatches,
   readRecords,
 } from '@cassiopeia/transfer'
-import { parseTypedValue, VALUE_TYPES } from '../typed-value'
+import { parseTypedValue, VALUE_TYPES } from '../keys/typed-value'
 import { invalid, type VerbCall, type VerbInput } from '../verb'
 import { columnsOf, separatorOf } from './table-flags'
 

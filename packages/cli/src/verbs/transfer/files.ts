@@ -27,7 +27,7 @@ import {
 import { lookup } from 'mrmime'
 import { renderFiles } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
-import { NOT_FOUND } from '../get'
+import { NOT_FOUND } from '../keys/get'
 import { invalid, type VerbCall, type VerbOutcome } from '../verb'
 import { FileProgress, interrupted, transferSignal } from './progress'
 

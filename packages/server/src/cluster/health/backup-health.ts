@@ -8,7 +8,7 @@ import {
   type RepositoryRecord,
   type RestoreStatus,
 } from '@cassiopeia/protocol'
-import { isInFuture } from '../members/edit-backups'
+import { isInFuture } from '../members/backups/edit-backups'
 import type { Finding } from './own-problems'
 
 /** Backups are late after this many intervals. One failed or slow backup is no cause for alarm. */

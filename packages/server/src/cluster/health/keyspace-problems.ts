@@ -1,5 +1,5 @@
 import type { ClusterMap, Keyspace } from '@cassiopeia/protocol'
-import { factorIn, sharingIn, sitesOf } from '../members/replications'
+import { factorIn, sharingIn, sitesOf } from '../members/plan/replications'
 import type { Finding } from './own-problems'
 
 /**

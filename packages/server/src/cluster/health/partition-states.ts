@@ -1,5 +1,5 @@
 import { ConsistencyLevel, quorum } from '@cassiopeia/protocol'
-import { describeKeyShares } from '../members/key-shares'
+import { describeKeyShares } from '../members/plan/key-shares'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 
 /** How many partitions of the cluster can serve requests, as one node sees it. */

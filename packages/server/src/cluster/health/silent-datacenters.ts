@@ -1,5 +1,5 @@
 import { ConsistencyLevel, replicaBits } from '@cassiopeia/protocol'
-import { lostCommand } from '../members/losses'
+import { lostCommand } from '../members/plan/losses'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 
 /** The datacenters with replicas of which no node answers. */

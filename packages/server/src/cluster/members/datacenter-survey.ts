@@ -5,7 +5,7 @@ import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
 import type { Membership } from '../topology/membership'
 import { fieldsOf, PeerInterface } from '../topology/peer-interface'
-import { type PlanFacts, stillAnswers } from './plan-input'
+import { type PlanFacts, stillAnswers } from './plan/plan-input'
 
 /** One datacentre as one node sees it. */
 export interface Sighting {

@@ -1,9 +1,9 @@
 import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
 import { placementTableOf } from '../topology/goal-rows'
 import { allRows } from '../topology/map-change'
-import { hasLostQuorum } from './losses'
-import { datacentersBySeat } from './replications'
-import { majoritiesOf, nextHolders, replicasOf } from './row-moves'
+import { hasLostQuorum } from './plan/losses'
+import { datacentersBySeat } from './plan/replications'
+import { majoritiesOf, nextHolders, replicasOf } from './rebalance/row-moves'
 
 /**
  * Decides whether a node that has left its cluster may delete its data. It may if the cluster has

@@ -18,10 +18,10 @@ import { hasEdit, withEdit } from '../access/edit-once'
 import { isSameBlockGoal } from '../topology/goal-rows'
 import { keyspacesMaxOf } from '../topology/keyspace-blocks'
 import type { KeyspaceEditCall } from './leader-calls'
-import { withoutRecordsOf } from './lost-replicas'
-import { changedScheme } from './plan-schemes'
-import { targetChange, targetOf } from './plan-target'
-import { replicasOf } from './replications'
+import { withoutRecordsOf } from './plan/lost-replicas'
+import { changedScheme } from './plan/plan-schemes'
+import { targetChange, targetOf } from './plan/plan-target'
+import { replicasOf } from './plan/replications'
 
 /**
  * Applies the edits of users to the keyspaces of the cluster map. Pure.

@@ -12,7 +12,7 @@ import { MEMBERS_MAX } from '../../base/common/members-max'
 import { removedError } from '../topology/admission'
 import { levelRefusal } from '../topology/feature-gate'
 import { ACCESS_FORMAT } from '../topology/map-format'
-import { refuse } from './plan-input'
+import { refuse } from './plan/plan-input'
 
 /**
  * The change that adds a node as a member without data, or gives a member another address;

@@ -14,7 +14,7 @@ import type {
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
 import { type Fields, fieldsOf, PeerInterface } from '../topology/peer-interface'
-import type { HoldEdit } from './tombstone-holds'
+import type { HoldEdit } from './backups/tombstone-holds'
 
 /**
  * The calls that the leader of the voters serves for other nodes. The methods have their names on

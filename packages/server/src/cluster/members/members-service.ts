@@ -28,10 +28,9 @@ import { CHANGING_FORMAT, checkAllReadAccess, MAP_FORMAT } from '../topology/map
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
-import type { DamageWatch } from './damaged-replicas'
-import { DamagedReplicas } from './damaged-replicas'
+import { NO_BACKUPS, withBackupReport, withRestoreReport } from './backups/edit-backups'
+import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds'
 import { DatacenterSurvey } from './datacenter-survey'
-import { NO_BACKUPS, withBackupReport, withRestoreReport } from './edit-backups'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
 import { joinedMap } from './join'
 import {
@@ -42,14 +41,15 @@ import {
   type LeaderMethod,
 } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
-import type { RebalancerFacts } from './node-liveness'
-import { checkDatacenter, parseRequest } from './plan-input'
+import { checkDatacenter, parseRequest } from './plan/plan-input'
 import { type InquiryParts, inquire } from './plan-inquiry'
-import { Rebalancer, ROWS_MOVING_MAX } from './rebalancer'
+import type { DamageWatch } from './rebalance/damaged-replicas'
+import { DamagedReplicas } from './rebalance/damaged-replicas'
+import type { RebalancerFacts } from './rebalance/node-liveness'
+import { Rebalancer, ROWS_MOVING_MAX } from './rebalance/rebalancer'
+import { isAloneInGroup, isSchemeMove } from './rebalance/row-moves'
 import { VoterRecovery } from './recovery'
-import { isAloneInGroup, isSchemeMove } from './row-moves'
 import { successorOf, Takeover } from './takeover'
-import { activeHolds, editHolds, type HoldEdit } from './tombstone-holds'
 
 /** A voter that has been silent for this long is replaced by another member. */
 const VOTER_SILENCE_MS = 300_000
@@ -623,8 +623,8 @@ export class MembersService {
 }
 
 /** Most nodes never plan a change. */
-function loadPlanner(): typeof import('./plan') & typeof import('./fulfilled') {
-  return { ...require('./plan'), ...require('./fulfilled') }
+function loadPlanner(): typeof import('./plan/plan') & typeof import('./plan/fulfilled') {
+  return { ...require('./plan/plan'), ...require('./plan/fulfilled') }
 }
 
 /**

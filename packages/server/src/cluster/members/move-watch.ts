@@ -1,7 +1,7 @@
 import type { ClusterMap, MoveProgress } from '@cassiopeia/protocol'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
-import { isSameChange, type PlanProgress, PlanProgressCount } from './plan-progress'
+import { isSameChange, type PlanProgress, PlanProgressCount } from './plan/plan-progress'
 
 /** Rates are averages over this time. */
 const WINDOW_MS = 15_000

@@ -8,7 +8,7 @@ import {
   type SurveyAnswer,
   surveyFacts,
 } from './datacenter-survey'
-import { type PlanFacts, parseRequest, usesDatacenters } from './plan-input'
+import { type PlanFacts, parseRequest, usesDatacenters } from './plan/plan-input'
 
 export interface InquiryParts {
   readonly settings: Pick<NodeSettings, 'moveBytesPerSecondMax' | 'remoteBytesPerSecondMax'>

@@ -8,9 +8,9 @@ import { afterLostVoters } from '../topology/map-change'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { votersOf } from '../topology/voters'
+import { endHoldsAfterLoss } from './backups/tombstone-holds'
 import type { LevelRaiser } from './feature-level-raiser'
-import { acceptLossCommand, describePastLosses } from './losses'
-import { endHoldsAfterLoss } from './tombstone-holds'
+import { acceptLossCommand, describePastLosses } from './plan/losses'
 
 /** Gives other nodes time to answer, and to send a newer map. */
 const RECOVER_AFTER_MS = 10_000

@@ -6,8 +6,8 @@ import type { Membership } from '../topology/membership'
 import { votersOf } from '../topology/voters'
 import type { DatacenterSurvey, SurveyAnswer } from './datacenter-survey'
 import type { LevelRaiser } from './feature-level-raiser'
-import type { PlannedChange } from './plan'
-import { refuse } from './plan-input'
+import type { PlannedChange } from './plan/plan'
+import { refuse } from './plan/plan-input'
 
 /** Clients and tokens may have ids of keyspaces from the lost voters. This many are skipped. */
 const SKIPPED_KEYSPACES = 10_000

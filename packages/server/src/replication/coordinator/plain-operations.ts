@@ -17,7 +17,7 @@ import {
   stampText,
   writeCell,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../paxos/advance'
+import type { Effect, KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
 import type { Requester } from './operation'
 

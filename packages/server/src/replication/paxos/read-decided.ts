@@ -8,7 +8,7 @@ import {
   type ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
-import type { KeyState } from './advance'
+import type { KeyState } from './operations/advance'
 import type { SerialService } from './serial-service'
 
 const NOTHING = Buffer.alloc(0)

@@ -32,21 +32,21 @@ import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PromiseLog } from '../replica/promise-log'
 import type { OpenPromise } from '../replica/promises'
-import { type KeyState, keyStateOf, type Task } from './advance'
-import { awaitReplicas } from './await-replicas'
-import { ContendedKeys } from './contended-keys'
-import { type Electorate, type ElectorateParts, electorateOf } from './electorate'
-import { Hedges } from './hedges'
-import type { Home, Place, Visit } from './home'
-import type { HomeAnswer, Luggage } from './home-call'
-import { ImmediateChanges } from './immediate-changes'
-import { KnownCells } from './known-cells'
-import { type PaxosTuning, paxosTuning } from './paxos-tuning'
-import { SerialCoordinator, tracedRounds } from './serial-coordinator'
-import { SerialReplica } from './serial-replica'
-import { SoleReplica } from './sole-replica'
-import { StepSender, type StepSenderParts } from './step-sender'
-import { StepService } from './step-service'
+import { SerialReplica } from './acceptor/serial-replica'
+import { StepService } from './acceptor/step-service'
+import { ContendedKeys } from './common/contended-keys'
+import { type PaxosTuning, paxosTuning } from './common/paxos-tuning'
+import type { Home, Place, Visit } from './home/home'
+import type { HomeAnswer, Luggage } from './home/home-call'
+import { type KeyState, keyStateOf, type Task } from './operations/advance'
+import { awaitReplicas } from './proposer/await-replicas'
+import { type Electorate, type ElectorateParts, electorateOf } from './proposer/electorate'
+import { Hedges } from './proposer/hedges'
+import { ImmediateChanges } from './proposer/immediate-changes'
+import { SerialCoordinator, tracedRounds } from './proposer/serial-coordinator'
+import { SoleReplica } from './proposer/sole-replica'
+import { KnownCells } from './steps/known-cells'
+import { StepSender, type StepSenderParts } from './steps/step-sender'
 
 export interface SerialServiceParts {
   readonly store: CellStore
@@ -225,7 +225,7 @@ export class SerialService {
   private openHome(): Home {
     const { store, local, calls, hints, counters, time, ports } = this.parts
     const { sender, tuning } = this
-    const { Home } = require('./home') as typeof import('./home')
+    const { Home } = require('./home/home') as typeof import('./home/home')
     const parts = { store, sender, calls, hints, timers: ports.timers, time, tuning }
     const home = new Home({ ...parts, counters, serial: this, view: () => this.view! })
     local.guard = home.guard

@@ -9,7 +9,7 @@ import {
   STAMP_BYTES,
   stampMs,
 } from '@cassiopeia/protocol'
-import { isLost } from '../../cluster/members/row-moves'
+import { isLost } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
 /**

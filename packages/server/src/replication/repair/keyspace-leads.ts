@@ -1,6 +1,6 @@
 import type { Clock } from '@cassiopeia/env'
 import { keyspaceNumber } from '@cassiopeia/protocol'
-import { activeHolds } from '../../cluster/members/tombstone-holds'
+import { activeHolds } from '../../cluster/members/backups/tombstone-holds'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import {
   type Leadership,

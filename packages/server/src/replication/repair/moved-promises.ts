@@ -42,7 +42,7 @@ import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
  * Step 3 comes last, because a promise keeps out older cells that are still to be copied.
  *
  * Rejected: relying only on coordinators to forget their remembered ballots when a row changes.
- * They do that too (`paxos/last-cells.ts`), because nodes of earlier releases do not take part in
+ * They do that too (`paxos/proposer/last-cells.ts`), because nodes of earlier releases do not take part in
  * these steps. But a result that a single replica has already would still win.
  *
  * Locks of transactions move in the same way. The lock is stored in the cell, but only a promise

@@ -1,5 +1,5 @@
 import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
-import { isAloneInGroup, isSchemeMove } from '../../cluster/members/row-moves'
+import { isAloneInGroup, isSchemeMove } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 import { isInHome } from './decided-cells'
 

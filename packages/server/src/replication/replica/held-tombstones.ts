@@ -6,7 +6,7 @@ import {
   stampMs,
   writeStamp,
 } from '@cassiopeia/protocol'
-import { activeHolds } from '../../cluster/members/tombstone-holds'
+import { activeHolds } from '../../cluster/members/backups/tombstone-holds'
 
 const LAST_TAG = Buffer.alloc(STAMP_TAG_BYTES, 0xff)
 

@@ -33,7 +33,7 @@ const UNWATCHED: WriteObserver = Object.freeze({
   noting: (_mode: WriteMode, _cell: Buffer, _at: number, sink: WriteSink) => sink,
 })
 
-/** Keeps out atomic cells that would hide a plain one: see `paxos/plain-guard.ts`. */
+/** Keeps out atomic cells that would hide a plain one: see `paxos/home/plain-guard.ts`. */
 export interface CellGuard {
   /** Whether this node's datacenter acknowledges writes of a partition without the home. */
   covers(partition: number): boolean

@@ -1,6 +1,6 @@
 import { invariant, replicaBits } from '@cassiopeia/protocol'
-import { Handover } from '../../cluster/members/handover'
-import type { MovingRow } from '../../cluster/members/row-moves'
+import { Handover } from '../../cluster/members/rebalance/handover'
+import type { MovingRow } from '../../cluster/members/rebalance/row-moves'
 import type { Row } from '../../cluster/topology/cluster-view'
 
 /**

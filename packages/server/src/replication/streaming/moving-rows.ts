@@ -1,5 +1,5 @@
 import { keyspaceAt } from '@cassiopeia/protocol'
-import { workerOf } from '../../cluster/members/handover'
+import { workerOf } from '../../cluster/members/rebalance/handover'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
 /**

@@ -1,6 +1,6 @@
 import { tuningOf } from '@cassiopeia/env'
 import { invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
-import { isSchemeMove } from '../../cluster/members/row-moves'
+import { isSchemeMove } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Participant } from '../repair/repair-calls'
 import { RepairSession } from '../repair/repair-session'

@@ -6,7 +6,7 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../paxos/advance'
+import type { Effect, KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
 import { barring, decodeRecord, type KeyWrite, renewalsOf } from './transaction-record'
 import { nameOf, type SeenKey } from './transaction-view'

@@ -1,6 +1,6 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 import { CassioError, invariant } from '@cassiopeia/protocol'
-import type { KeyState } from '../paxos/advance'
+import type { KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
 import {
   committing,

@@ -9,10 +9,10 @@ import {
   type StoredValue,
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../headers/element-session'
-import { advance, keyStateOf, type Task } from '../paxos/advance'
-import { forgottenBy } from '../paxos/round'
+import { advance, keyStateOf, type Task } from '../paxos/operations/advance'
+import { forgottenBy } from '../paxos/proposer/round'
+import { mayFollow, type OwnCell } from '../paxos/proposer/sole-replica'
 import type { SoleNodeParts } from '../paxos/serial-service'
-import { mayFollow, type OwnCell } from '../paxos/sole-replica'
 import type { PlacedCell } from '../replica/local-replica'
 import { type FoundKey, nameOf, type SeenKey } from './transaction-view'
 

@@ -12,7 +12,7 @@ import {
   unpack,
   ValueKind,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../paxos/advance'
+import type { Effect, KeyState } from '../paxos/operations/advance'
 
 /**
  * A transaction record is a key of its own, which decides whether a transaction takes place. The

@@ -10,7 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../headers/element-session'
 import { valueBytesOf } from '../headers/header'
-import type { KeyState } from '../paxos/advance'
+import type { KeyState } from '../paxos/operations/advance'
 
 /** The state of a key, as a transaction reads it. */
 export type FoundKey = Pick<KeyState, 'value' | 'changed'>

@@ -13,7 +13,7 @@ import {
 } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { TracedStep, Tracing } from '../../base/telemetry/tracing'
-import type { KeyState } from '../paxos/advance'
+import type { KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
 import { KeyLocks, PATIENCE_MS, PATIENCE_TRIPS } from './key-locks'
 import { type Locker, LockRenewal, lockInOrder, WINDOW_MAX } from './lock-in-order'

@@ -37,7 +37,7 @@ import type { WriteSink } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../cluster/topology/row-levels'
-import { electorsOf } from '../../replication/paxos/home-replicas'
+import { electorsOf } from '../paxos/home/home-replicas'
 import type { ExpiryWatch } from './expiry-watch'
 import { rowOfKey } from './feed-scope'
 import {

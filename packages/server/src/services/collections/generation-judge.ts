@@ -7,7 +7,7 @@ import {
   isLocked,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../../replication/paxos/advance'
+import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { firstKeyOf, type GenerationPrefix, refersTo } from './generation-keys'
 

@@ -8,7 +8,7 @@ import {
   PIN_IDLE_MS,
 } from '@cassiopeia/protocol'
 import type { CellStore, StoreHold } from '@cassiopeia/storage'
-import { activeHolds } from '../../cluster/members/tombstone-holds'
+import { activeHolds } from '../../cluster/members/backups/tombstone-holds'
 import type { Membership } from '../../cluster/topology/membership'
 import { pageBytesOf } from '../../replication/replica/page-reader'
 import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'

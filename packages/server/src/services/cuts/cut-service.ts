@@ -20,8 +20,12 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import { audited } from '../../cluster/access/access-calls'
 import type { Login } from '../../cluster/access/login'
+import {
+  activeHolds,
+  HOLD_LAPSE_MS,
+  type HoldEdit,
+} from '../../cluster/members/backups/tombstone-holds'
 import type { MembersService } from '../../cluster/members/members-service'
-import { activeHolds, HOLD_LAPSE_MS, type HoldEdit } from '../../cluster/members/tombstone-holds'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { type Fields, fieldsOf } from '../../cluster/topology/peer-interface'
 import { votersOf } from '../../cluster/topology/voters'

@@ -1,6 +1,6 @@
 import { NEVER, type StoredValue } from '@cassiopeia/protocol'
 import { valueBytesOf } from '../../replication/headers/header'
-import type { Task } from '../../replication/paxos/advance'
+import type { Task } from '../../replication/paxos/operations/advance'
 
 /**
  * A sequence ends once its results have this size, so that their client reads them first. It is

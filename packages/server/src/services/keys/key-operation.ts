@@ -2,7 +2,7 @@ import { HEADER_KIND, type StoredValue } from '@cassiopeia/protocol'
 import type { Collection } from '../../replication/headers/collection'
 import type { ElementSession } from '../../replication/headers/element-session'
 import type { Header } from '../../replication/headers/header'
-import type { KeyState } from '../../replication/paxos/advance'
+import type { KeyState } from '../../replication/paxos/operations/advance'
 
 type FoundState = Pick<KeyState, 'value' | 'changed'>
 

@@ -42,9 +42,9 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { ElementSession } from '../../replication/headers/element-session'
 import { valueBytesOf } from '../../replication/headers/header'
 import type { Headers } from '../../replication/headers/headers'
-import type { Task } from '../../replication/paxos/advance'
-import type { KeyCommand } from '../../replication/paxos/commands'
-import type { Visit } from '../../replication/paxos/home'
+import type { Visit } from '../../replication/paxos/home/home'
+import type { Task } from '../../replication/paxos/operations/advance'
+import type { KeyCommand } from '../../replication/paxos/operations/commands'
 import type {
   TransactionCoordinator,
   TransactionOptions,

@@ -16,8 +16,8 @@ import {
   type StampText,
   ValueKind,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../../replication/paxos/advance'
-import { found } from '../../replication/paxos/commands'
+import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
+import { found } from '../../replication/paxos/operations/commands'
 
 /**
  * Changes the lines of locks (`protocol/src/values/lock-line.ts`) in the order in which the calls

@@ -12,7 +12,7 @@ import {
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { ElementSession } from '../../replication/headers/element-session'
 import { HeaderValue, headerOf } from '../../replication/headers/header'
-import type { KeyCommand } from '../../replication/paxos/commands'
+import type { KeyCommand } from '../../replication/paxos/operations/commands'
 import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { CollectionForms } from './collection-form'
 import type { FoundValue } from './key-operation'

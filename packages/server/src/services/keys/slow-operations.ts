@@ -6,7 +6,7 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { KeyState, Task } from '../../replication/paxos/advance'
+import type { KeyState, Task } from '../../replication/paxos/operations/advance'
 import type { TransactionCoordinator } from '../../replication/transactions/transaction-coordinator'
 import type { FoundKey, TransactionView } from '../../replication/transactions/transaction-view'
 

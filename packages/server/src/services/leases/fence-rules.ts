@@ -5,7 +5,7 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../../replication/paxos/advance'
+import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 
 /**
  * What a session of a lease may do to a key. Each rule runs inside an atomic operation on the key.

@@ -20,7 +20,7 @@ import {
   type StoredValue,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
-import type { KeyState } from '../../replication/paxos/advance'
+import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
 import { expiringWithoutDefault, levelIn } from '../keys/serial-call'

@@ -1,7 +1,7 @@
 import type { Logger, Random, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
 import { ConcurrencyLimit } from '@cassiopeia/env'
 import { LEASE_CALL_MS_MAX, type Moment, type StampText } from '@cassiopeia/protocol'
-import type { KeyState } from '../../replication/paxos/advance'
+import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { KeySweeper } from './key-sweeper'
 import { LeaseExpiry, type Liveness } from './lease-expiry'
 import type { LeaseLimit } from './lease-limit'

@@ -17,7 +17,7 @@ import {
   stampText,
   ValueKind,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../../replication/paxos/advance'
+import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { NodeContext } from '../keys/node-context'
 import {

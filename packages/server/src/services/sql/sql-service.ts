@@ -6,7 +6,7 @@ import {
   type SqlMethod,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
-import { countsOutside } from '../../replication/paxos/home-replicas'
+import { countsOutside } from '../../replication/paxos/home/home-replicas'
 import { type WatchLevel, watchLevelFor } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'

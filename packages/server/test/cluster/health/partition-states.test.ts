@@ -1,6 +1,6 @@
 import { PartitionWatch } from '../../../src/cluster/health/partition-states'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
-import { withKeyspace } from '../members/plan-support'
+import { withKeyspace } from '../members/plan/plan-support'
 import { makeMap } from '../members/support'
 
 describe('partition states', () => {

@@ -1,6 +1,6 @@
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
-import { begin, PARTITIONS, upgraded, withKeyspace } from './plan-support'
-import { RebalancerWorld } from './rebalancer-world'
+import { begin, PARTITIONS, upgraded, withKeyspace } from './plan/plan-support'
+import { RebalancerWorld } from './rebalance/rebalancer-world'
 import { joined, makeMap, makeMember } from './support'
 
 const ROWS_MOVING_MAX = 256

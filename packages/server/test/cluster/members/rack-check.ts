@@ -4,7 +4,7 @@ import {
   keyspaceAt,
   type ReplicaRow,
 } from '@cassiopeia/protocol'
-import { isLost, nextHolders } from '../../../src/cluster/members/row-moves'
+import { isLost, nextHolders } from '../../../src/cluster/members/rebalance/row-moves'
 import { sitesOf } from '../../../src/cluster/topology/cluster-view'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 

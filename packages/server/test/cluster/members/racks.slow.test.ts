@@ -1,9 +1,9 @@
 import type { ClusterMap, MembersRequest } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../../test/tiers'
-import { cancelChange, planChange } from '../../../src/cluster/members/plan'
-import { nextHolders } from '../../../src/cluster/members/row-moves'
+import { cancelChange, planChange } from '../../../src/cluster/members/plan/plan'
+import { nextHolders } from '../../../src/cluster/members/rebalance/row-moves'
 import { connectClient, withCluster } from '../../node/support'
-import { RebalancerWorld } from './rebalancer-world'
+import { RebalancerWorld } from './rebalance/rebalancer-world'
 import { factsOf, foundMap, joined, makeMember } from './support'
 
 /** The first letter of a name is the rack. */

@@ -1,6 +1,6 @@
 import type { KeyedRandom } from '@cassiopeia/env'
 import type { ClusterMap, ClusterMember, MapChange, ReplicaRow } from '@cassiopeia/protocol'
-import type { PlanFacts } from '../../../src/cluster/members/plan-input'
+import type { PlanFacts } from '../../../src/cluster/members/plan/plan-input'
 import { foundCluster } from '../../../src/cluster/topology/found-cluster'
 import { encodeFounder } from '../../../src/cluster/topology/founding-core'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'

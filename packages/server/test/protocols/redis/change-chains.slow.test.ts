@@ -1,7 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { testSeeds } from '../../../../../test/seed'
 import type { SimulatedCluster } from '../../../src'
-import { SoleReplica } from '../../../src/replication/paxos/sole-replica'
+import { SoleReplica } from '../../../src/replication/paxos/proposer/sole-replica'
 import { withCluster } from '../../node/support'
 import type { Answer } from './reply-parser'
 import { encodeRequest, errorText, RespClient } from './resp-client'

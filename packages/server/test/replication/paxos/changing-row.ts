@@ -6,7 +6,7 @@ import {
   type ReplicaRow,
   type RowMove,
 } from '@cassiopeia/protocol'
-import { nextHolders } from '../../../src/cluster/members/row-moves'
+import { nextHolders } from '../../../src/cluster/members/rebalance/row-moves'
 import { quorumOf, type Row } from '../../../src/cluster/topology/cluster-view'
 import type { RepairPeer } from '../../../src/replication/repair/repair-calls'
 import { RepairSession } from '../../../src/replication/repair/repair-session'

@@ -14,13 +14,17 @@ import {
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
-import type { Effect, KeyState, Task } from '../../../src/replication/paxos/advance'
-import { perform } from '../../../src/replication/paxos/commands'
-import type { Electorate } from '../../../src/replication/paxos/electorate'
-import { type RoundResult, runNextRound, runRound } from '../../../src/replication/paxos/round'
-import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
-import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
-import type { Step } from '../../../src/replication/paxos/step'
+import { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
+import type { Effect, KeyState, Task } from '../../../src/replication/paxos/operations/advance'
+import { perform } from '../../../src/replication/paxos/operations/commands'
+import type { Electorate } from '../../../src/replication/paxos/proposer/electorate'
+import {
+  type RoundResult,
+  runNextRound,
+  runRound,
+} from '../../../src/replication/paxos/proposer/round'
+import { SerialCoordinator } from '../../../src/replication/paxos/proposer/serial-coordinator'
+import type { Step } from '../../../src/replication/paxos/steps/step'
 import {
   type LocalRepairParts,
   LocalRepairPeer,
@@ -33,7 +37,7 @@ import { type OpenPromise, Promises } from '../../../src/replication/replica/pro
 import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { MODEL_BITS, ModelStore } from '../repair/model-store'
 import { partitionOfKey } from './serial-world'
-import { acceptorOf, askOwn, type StepHandlers } from './steps'
+import { acceptorOf, askOwn, type StepHandlers } from './steps/steps'
 
 const KEY = Buffer.from('visits')
 const HASH = keyHash(KEY, 0, KEY.length)

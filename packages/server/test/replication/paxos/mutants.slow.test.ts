@@ -1,4 +1,4 @@
-import { type Job, KeyQueue } from '../../../src/replication/paxos/key-queue'
+import { type Job, KeyQueue } from '../../../src/replication/paxos/proposer/key-queue'
 import { PromiseLog } from '../../../src/replication/replica/promise-log'
 import { Promises } from '../../../src/replication/replica/promises'
 import { ModelStore } from '../repair/model-store'

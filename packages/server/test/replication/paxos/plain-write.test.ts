@@ -10,7 +10,7 @@ import {
   type SerialWrites,
   writeAsSerial,
 } from '../../../src/replication/coordinator/plain-operations'
-import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
+import { SerialCoordinator } from '../../../src/replication/paxos/proposer/serial-coordinator'
 import type { OperationOptions, SerialService } from '../../../src/replication/paxos/serial-service'
 
 const NOBODY = new ReplicaQuorum([{ replicas: 0, required: 2 }])

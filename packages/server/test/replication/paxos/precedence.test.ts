@@ -12,7 +12,7 @@ import {
   writeCell,
   writeStamp,
 } from '@cassiopeia/protocol'
-import { advance, type Task } from '../../../src/replication/paxos/advance'
+import { advance, type Task } from '../../../src/replication/paxos/operations/advance'
 import { hides } from '../../../src/replication/replica/hides'
 
 const key = Buffer.from('k')

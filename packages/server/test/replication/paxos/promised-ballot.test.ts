@@ -1,6 +1,6 @@
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
-import { recordSteps } from './steps'
+import { recordSteps } from './steps/steps'
 
 afterEach(() => jest.restoreAllMocks())
 

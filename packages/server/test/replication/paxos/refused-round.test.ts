@@ -15,10 +15,10 @@ import {
   type KeyState,
   REMEMBERED_MAX,
   type Task,
-} from '../../../src/replication/paxos/advance'
-import type { Electorate } from '../../../src/replication/paxos/electorate'
-import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
-import { acceptorOf, type StepHandlers } from './steps'
+} from '../../../src/replication/paxos/operations/advance'
+import type { Electorate } from '../../../src/replication/paxos/proposer/electorate'
+import { SerialCoordinator } from '../../../src/replication/paxos/proposer/serial-coordinator'
+import { acceptorOf, type StepHandlers } from './steps/steps'
 
 const KEY = Buffer.from('key')
 

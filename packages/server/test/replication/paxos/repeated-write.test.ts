@@ -12,7 +12,11 @@ import {
   writeCell,
   writeStamp,
 } from '@cassiopeia/protocol'
-import { advance, type Task, type TaskOutcome } from '../../../src/replication/paxos/advance'
+import {
+  advance,
+  type Task,
+  type TaskOutcome,
+} from '../../../src/replication/paxos/operations/advance'
 
 const KEY = Buffer.from('key')
 const text = (value: string): StoredValue => ({ bytes: Buffer.from(value), kind: 1, expiryMs: 0 })

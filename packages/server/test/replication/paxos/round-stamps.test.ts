@@ -6,10 +6,14 @@ import {
   stampText,
   writeStamp,
 } from '@cassiopeia/protocol'
-import { advance, type Task, type TaskOutcome } from '../../../src/replication/paxos/advance'
-import { type KeyCommand, perform } from '../../../src/replication/paxos/commands'
-import { runRound } from '../../../src/replication/paxos/round'
-import { acceptorOf } from './steps'
+import {
+  advance,
+  type Task,
+  type TaskOutcome,
+} from '../../../src/replication/paxos/operations/advance'
+import { type KeyCommand, perform } from '../../../src/replication/paxos/operations/commands'
+import { runRound } from '../../../src/replication/paxos/proposer/round'
+import { acceptorOf } from './steps/steps'
 
 const KEY = Buffer.from('key')
 const set = (text: string, stamp?: string): KeyCommand => ({

@@ -10,13 +10,13 @@ import {
 import { HybridClock } from '../../../src/base/clock/hybrid-clock'
 import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
-import type { KeyState } from '../../../src/replication/paxos/advance'
-import { type KeyCommand, perform } from '../../../src/replication/paxos/commands'
-import { KnownCells } from '../../../src/replication/paxos/known-cells'
-import { DEFAULT_TUNING } from '../../../src/replication/paxos/paxos-tuning'
-import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
-import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
-import type { Acceptor, Step, StepAnswer } from '../../../src/replication/paxos/step'
+import { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
+import { DEFAULT_TUNING } from '../../../src/replication/paxos/common/paxos-tuning'
+import type { KeyState } from '../../../src/replication/paxos/operations/advance'
+import { type KeyCommand, perform } from '../../../src/replication/paxos/operations/commands'
+import { SerialCoordinator } from '../../../src/replication/paxos/proposer/serial-coordinator'
+import { KnownCells } from '../../../src/replication/paxos/steps/known-cells'
+import type { Acceptor, Step, StepAnswer } from '../../../src/replication/paxos/steps/step'
 import {
   type LocalRepairParts,
   LocalRepairPeer,
@@ -27,7 +27,7 @@ import { PromiseLog } from '../../../src/replication/replica/promise-log'
 import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { hashOf, MODEL_BITS, ModelStore } from '../repair/model-store'
 import { ChangingRow, type RowNode } from './changing-row'
-import { acceptorOf, askOwn } from './steps'
+import { acceptorOf, askOwn } from './steps/steps'
 
 const BITS = MODEL_BITS
 const EPOCH_MS = Date.UTC(2025, 0, 1)

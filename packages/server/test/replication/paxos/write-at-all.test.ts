@@ -1,11 +1,11 @@
 import { cellValue } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { SerialService } from '../../../src/replication/paxos/serial-service'
-import { Step, StepKind } from '../../../src/replication/paxos/step'
+import { Step, StepKind } from '../../../src/replication/paxos/steps/step'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { partsOf } from '../transactions/internals'
-import { askOwn } from './steps'
+import { askOwn } from './steps/steps'
 
 afterEach(() => jest.restoreAllMocks())
 

@@ -1,7 +1,7 @@
 import { byTier } from '../../../../../test/tiers'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
-import { interceptSteps } from '../paxos/steps'
+import { interceptSteps } from '../paxos/steps/steps'
 import { type Internal, partsOf, writeAll } from './internals'
 
 afterEach(() => jest.restoreAllMocks())

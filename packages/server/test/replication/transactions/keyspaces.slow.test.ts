@@ -3,7 +3,7 @@ import { testSeeds } from '../../../../../test/seed'
 import type { TransactionView } from '../../../src/replication/transactions/transaction-view'
 import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import type { RespClient } from '../../protocols/redis/resp-client'
-import { loseDecided, withScene } from '../paxos/home-scene'
+import { loseDecided, withScene } from '../paxos/home/home-scene'
 import { meetingNodeIn, partsOf } from './internals'
 
 afterEach(() => jest.restoreAllMocks())

@@ -1,6 +1,6 @@
 import { keyHash } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
-import { SoleReplica } from '../../../src/replication/paxos/sole-replica'
+import { SoleReplica } from '../../../src/replication/paxos/proposer/sole-replica'
 import type { LocalReplica } from '../../../src/replication/replica/local-replica'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'

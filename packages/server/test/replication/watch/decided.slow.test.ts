@@ -13,11 +13,11 @@ import {
 } from '@cassiopeia/protocol'
 import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
-import type { SerialReplica } from '../../../src/replication/paxos/serial-replica'
+import type { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
 import type { WatchCursor } from '../../../src/replication/watch/cursor'
 import { connectClient, withCluster } from '../../node/support'
 import { encodeRequest, RespClient } from '../../protocols/redis/resp-client'
-import { interceptSteps } from '../paxos/steps'
+import { interceptSteps } from '../paxos/steps/steps'
 import { partsOf } from '../transactions/internals'
 
 const NODES = [0, 1, 2]

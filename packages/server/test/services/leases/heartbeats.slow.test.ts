@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { SerialService } from '../../../src/replication/paxos/serial-service'
 import { decodeRecord, recordKeyOf } from '../../../src/services/leases/lease-record'
 import { withCluster } from '../../node/support'
-import { interceptSteps } from '../../replication/paxos/steps'
+import { interceptSteps } from '../../replication/paxos/steps/steps'
 import { connect } from './support'
 
 const NAME = 'a'

@@ -3,8 +3,8 @@ import { CELL_HEADER_BYTES, cellKeyLength, cellSize, reconcile } from '@cassiope
 import type { LogWriter } from '../../commit-log/writer'
 import { cellKeyHash, cellPartition } from '../../memtable/key-bytes'
 import { type Memtable, NO_SLOT, PREFETCH_MAX } from '../../memtable/memtable'
+import { NumberList } from '../../number-list'
 import type { StoreSettings } from '../../options'
-import { NumberList } from '../../table/number-list'
 import type { MemtableWithLog } from '../memtable-with-log'
 import type { Committer } from '../write/committer'
 

@@ -1,7 +1,7 @@
 import { sleep, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength } from '@cassiopeia/protocol'
 import { commonPrefix } from '../../memtable/key-bytes'
-import { PrefixFilter } from '../../table/prefix-filter'
+import { PrefixFilter } from '../../table/filters/prefix-filter'
 import type { Table } from '../../table/table'
 import { SortedRun } from '../versions/version'
 import type { ScanSpan } from './scan-span'

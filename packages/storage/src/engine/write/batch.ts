@@ -1,6 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import type { WriteSink } from '../../store'
-import { resized } from '../../table/words'
+import { resized } from '../../words'
 import type { MemtableWithLog } from '../memtable-with-log'
 import { SeparableCells } from './separable-cells'
 

@@ -1,4 +1,4 @@
-import { resized } from '../../table/words'
+import { resized } from '../../words'
 
 const CAPACITY_MIN = 64
 

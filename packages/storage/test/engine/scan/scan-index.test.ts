@@ -12,7 +12,7 @@ import {
   PARTITIONS,
   simulate,
 } from '../../support'
-import { randomRules, randomText } from '../../table/outline-support'
+import { randomRules, randomText } from '../../table/filters/outline-support'
 
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
 

@@ -4,7 +4,7 @@ import type { ReplyError } from '../protocol/reply'
 import type { RequestReader } from '../protocol/request-reader'
 import type { ClientStatus } from '../resp-gateway'
 import { COMMANDS } from './.'
-import { unsupported } from './unsupported'
+import { unsupported } from './common/unsupported'
 
 const WHILE_SUBSCRIBED: ReadonlySet<string> = new Set([
   ...['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe'],

@@ -10,7 +10,7 @@ import { wrongCount } from '../protocol/refusals'
 import { Double, type Reply, ReplyError, Status } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
 import { COMMANDS } from './.'
-import { describingGroups } from './stream-info'
+import { describingGroups } from './streams/stream-info'
 
 /** The commands on single items. Each replies with one value, so their answers are bounded. */
 export const ITEM_COMMAND_NAMES: readonly string[] = [

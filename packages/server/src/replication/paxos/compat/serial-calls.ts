@@ -2,9 +2,9 @@ import { cellKey, MALFORMED_COMMAND, STAMP_BYTES, type StampText } from '@cassio
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import { PeerInterface } from '../../../cluster/topology/peer-interface'
-import { ANSWER_MS, askReplica, Step, StepAnswer, StepKind } from '../step'
-import { isCell, isKey } from '../step-format'
-import type { StepService } from '../step-service'
+import type { StepService } from '../acceptor/step-service'
+import { ANSWER_MS, askReplica, Step, StepAnswer, StepKind } from '../steps/step'
+import { isCell, isKey } from '../steps/step-format'
 
 /**
  * Below `FeatureLevel.paxosSteps`, a step travels as a call, as in the releases up to 0.4.0. The

@@ -4,7 +4,7 @@ import { amount, chooseSeed } from '../../../../../../../test/seed'
 import { byTier } from '../../../../../../../test/tiers'
 import type { Caller } from '../../../../../src/protocols/redis/command'
 import { COMMANDS } from '../../../../../src/protocols/redis/commands'
-import { parsePopRequest } from '../../../../../src/protocols/redis/commands/pop-operations'
+import { parsePopRequest } from '../../../../../src/protocols/redis/commands/blocking/pop-operations'
 import { DataType, Items } from '../../../../../src/protocols/redis/data-types/items'
 import {
   allOf,

@@ -1,0 +1,72 @@
+import type { NodeStatus, TlsStatus } from '@cassiopeia/protocol'
+import { byAddress } from '../../by-address'
+import { formatTime } from '../../format'
+import { ScrollBox } from '../../parts/scroll-box'
+import { expiryOf, plainText } from '../../tls-summary'
+
+const STATES = { good: '', warn: 'stale', bad: 'silent' } as const
+
+/** Each member's TLS mode, its certificate, and its connections in plain text. */
+export function Encryption({ status }: { readonly status: NodeStatus }) {
+  const members = byAddress(status.members).map(({ id, address, load }) => {
+    const isOwn = id === status.nodeId
+    return { id, address, tls: isOwn ? status.tls : load?.tls, isKnown: isOwn || load !== null }
+  })
+  const hasTls = members.some(({ tls }) => tls !== undefined)
+  return (
+    <section class="encryption" aria-labelledby="encryption-title">
+      <h2 id="encryption-title">Encryption</h2>
+      {!hasTls && <p>TLS is off: all connections are in plain text.</p>}
+      {members.some(({ tls }) => tls?.mode === 'optional') && (
+        <p>
+          Connections in plain text are still accepted. <code>cassio tls require</code> ends them.
+        </p>
+      )}
+      {hasTls && (
+        <ScrollBox label="Table of encryption">
+          <table>
+            <thead>
+              <tr>
+                <th scope="col">Node</th>
+                <th scope="col">TLS</th>
+                <th scope="col">Certificate</th>
+                <th scope="col">Expires</th>
+                <th scope="col">Connections in plain text</th>
+              </tr>
+            </thead>
+            <tbody>
+              {members.map(({ id, address, tls, isKnown }) => (
+                <tr key={id}>
+                  <th scope="row" class="key">
+                    {address}
+                  </th>
+                  {tls === undefined ? (
+                    <td colSpan={4}>{isKnown ? 'off' : 'unknown'}</td>
+                  ) : (
+                    <Cells tls={tls} />
+                  )}
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </ScrollBox>
+      )}
+    </section>
+  )
+}
+
+function Cells({ tls }: { readonly tls: TlsStatus }) {
+  const { tone, text } = expiryOf(tls, Date.now())
+  return (
+    <>
+      <td>{tls.mode}</td>
+      <td>
+        {tls.certificate === 'secret' ? 'from the secret, renewed by the node' : 'from files'}
+      </td>
+      <td title={formatTime(tls.expiresAtMs)}>
+        <span class={`state ${STATES[tone]}`}>{text}</span>
+      </td>
+      <td title={tls.plainHosts.join(', ')}>{plainText(tls.plain)}</td>
+    </>
+  )
+}

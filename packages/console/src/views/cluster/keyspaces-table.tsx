@@ -1,0 +1,71 @@
+import type { KeyspaceInfo, KeyspaceList } from '@cassiopeia/protocol'
+import { formatBytes, formatSpan, NONE, plural } from '../../format'
+import { ScrollBox } from '../../parts/scroll-box'
+import { usePoll } from '../../parts/use-poll'
+
+/** All nodes measure for such a list, so it is asked for less often than the status. */
+const SIZES_MS = 30_000
+
+/** The keyspaces, with their settings and sizes. */
+export function KeyspacesTable({ keyspaces }: { readonly keyspaces: readonly KeyspaceInfo[] }) {
+  const measured = usePoll<KeyspaceList>('/v1/keyspaces?sizes=true', SIZES_MS, true).answer
+  return (
+    <section aria-labelledby="keyspaces-title">
+      <h2 id="keyspaces-title">Keyspaces</h2>
+      <ScrollBox label="Table of keyspaces">
+        <table class="keyspaces">
+          <thead>
+            <tr>
+              {['Keyspace', 'State', 'Replicas', 'Level', 'Time to live'].map((title) => (
+                <th key={title} scope="col">
+                  {title}
+                </th>
+              ))}
+              <th scope="col" class="number">
+                Size of one copy
+              </th>
+              <th scope="col">Quota</th>
+            </tr>
+          </thead>
+          <tbody>
+            {keyspaces.map((each) => {
+              const { id, name, level, ttlMs, quotaBytes } = each
+              const bytes = each.bytes ?? measured?.keyspaces.find((one) => one.id === id)?.bytes
+              return (
+                <tr key={id}>
+                  <th scope="row">{name}</th>
+                  <td>{stateOf(each)}</td>
+                  <td>{replicasOf(each)}</td>
+                  <td>{level ?? NONE}</td>
+                  <td>{formatSpan(ttlMs)}</td>
+                  <td class="number">{formatBytes(bytes)}</td>
+                  <td>
+                    <span class="share">
+                      {quotaBytes !== null && (
+                        <progress value={bytes ?? 0} max={quotaBytes} aria-hidden="true" />
+                      )}
+                      {formatBytes(quotaBytes)}
+                    </span>
+                  </td>
+                </tr>
+              )
+            })}
+          </tbody>
+        </table>
+      </ScrollBox>
+    </section>
+  )
+}
+
+function stateOf({ isDropped, bytes = 0, quotaBytes, movingPartitions }: KeyspaceInfo): string {
+  if (isDropped) return 'Dropped'
+  if (quotaBytes !== null && bytes > quotaBytes) return 'Over its quota'
+  return movingPartitions > 0 ? `${plural(movingPartitions, 'partition')} to move` : 'In use'
+}
+
+function replicasOf({ factors, home, replicationFactor }: KeyspaceInfo): string {
+  if (factors === null) return String(replicationFactor)
+  return Object.entries(factors)
+    .map(([name, factor]) => `${factor} in ${name}${home?.includes(name) ? ' (home)' : ''}`)
+    .join(', ')
+}

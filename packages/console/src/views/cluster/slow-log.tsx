@@ -1,0 +1,85 @@
+import { useState } from 'preact/hooks'
+import { type KeyName, showKey } from '../../api/key-name'
+import { DEFAULT_KEYSPACE } from '../../api/keyspace'
+import { formatCount, formatLatency, formatTime, NONE } from '../../format'
+import { ScrollBox } from '../../parts/scroll-box'
+import { usePoll } from '../../parts/use-poll'
+
+const EVERY_MS = 5_000
+const FIRST_SHOWN = 10
+
+/** The answer to `GET /v1/slow-requests`. */
+interface SlowRequests {
+  readonly limitMs: number | null
+  readonly requests: readonly {
+    readonly id: number
+    readonly atMs: number
+    readonly tookMs: number
+    readonly verb: string
+    readonly level: string
+    readonly outcome: string
+    readonly keyspace?: string
+    /** Only the beginning of a long key. */
+    readonly key?: KeyName
+  }[]
+}
+
+/** The latest slow requests of the node that has served the page. */
+export function SlowLog() {
+  const { answer } = usePoll<SlowRequests>('/v1/slow-requests', EVERY_MS, true)
+  const [isWhole, setWhole] = useState(false)
+  if (answer === undefined) return null
+  const { limitMs, requests } = answer
+  const shown = isWhole ? requests : requests.slice(0, FIRST_SHOWN)
+  return (
+    <section aria-labelledby="slow-log-title">
+      <h2 id="slow-log-title">Slow log</h2>
+      <p class="lead">
+        {limitMs === null
+          ? 'This node logs no slow requests, because its option slowRequestMs is 0.'
+          : `${shown.length === 0 ? 'No' : 'These'} requests to this node took ${formatLatency(limitMs)} or more.`}
+      </p>
+      {shown.length > 0 && (
+        <ScrollBox label="Table of slow requests">
+          <table class="slow-log">
+            <thead>
+              <tr>
+                {['Time', 'Took', 'Request', 'Consistency', 'Outcome', 'Key'].map((title) => (
+                  <th scope="col" key={title} class={title === 'Took' ? 'number' : ''}>
+                    {title}
+                  </th>
+                ))}
+              </tr>
+            </thead>
+            <tbody>
+              {shown.map(({ id, atMs, tookMs, verb, level, outcome, keyspace, key }) => (
+                <tr key={id}>
+                  <td class="time">{formatTime(atMs)}</td>
+                  <td class="number">{formatLatency(tookMs)}</td>
+                  <td>{verb}</td>
+                  <td>{level}</td>
+                  <td>{outcome}</td>
+                  <td>
+                    <span class="preview">
+                      {keyspace && keyspace !== DEFAULT_KEYSPACE && (
+                        <span class="kind">{keyspace}</span>
+                      )}
+                      {key === undefined ? NONE : <span class="key">{showKey(key)}</span>}
+                    </span>
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </ScrollBox>
+      )}
+      {shown.length < requests.length && (
+        <div class="buttons">
+          <button type="button" onClick={() => setWhole(true)}>
+            Show all {formatCount(requests.length)}
+          </button>
+        </div>
+      )}
+    </section>
+  )
+}

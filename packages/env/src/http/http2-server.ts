@@ -1,0 +1,110 @@
+import type { Http2Server as NodeServer, ServerHttp2Session } from 'node:http2'
+import type { Connection } from '../ports/network'
+import type { Timers } from '../ports/timers'
+import { TurnQuota } from '../turn-quota'
+import { HttpStream } from './http-server'
+import { Http2Backlog, type SpareMemory } from './http2-backlog'
+import { Http2StreamConnection } from './http2-stream'
+
+export interface Http2ServerOptions {
+  /** The limit of HTTP/1.1, which answers with 431. Far longer headers reset their stream. */
+  readonly headerBytesMax: number
+  /** How many requests one connection may have at the same time. Clients hold back the others. */
+  readonly streamsMax: number
+}
+
+/** One connection with HTTP/2. The owner passes the connection's events on to it. */
+export interface Http2Link {
+  receive(chunk: Buffer): void
+  drained(): void
+  /** Closes the connections of all requests, too. */
+  closed(): void
+  /** Refuses new requests, and closes the connection when the others are answered. */
+  goAway(): void
+}
+
+/**
+ * The memory limit that Node.js applies to one connection, in MB. Above it, new requests are
+ * refused, so the limit must be more than a slice of output for each stream.
+ */
+const SESSION_MEGABYTES_MAX = 128
+/** How much of a body a client may send in a round trip. TCP's own window is usually smaller. */
+const WINDOW_BYTES = 8 * 1024 * 1024
+/** One chunk may hold a thousand requests, and each takes up to a millisecond to begin. */
+const STARTS_PER_TURN = 64
+/** See `SpareMemory`. */
+const SPARE_BYTES = 32 * 1024 * 1024
+
+/**
+ * HTTP/2 for clients that begin with its preface, on connections of the `Network` port. Each
+ * request becomes a `Connection` of its own that speaks HTTP/1.1. So one implementation of logins,
+ * limits and timeouts serves both versions.
+ *
+ * Like `HttpServer`, it leaves it to the owner to close slow connections.
+ */
+export class Http2Server {
+  private readonly server: NodeServer
+  private readonly starts: TurnQuota
+  private readonly spare: SpareMemory = { leftBytes: SPARE_BYTES }
+
+  constructor(
+    { headerBytesMax, streamsMax }: Http2ServerOptions,
+    private readonly timers: Timers,
+  ) {
+    this.starts = new TurnQuota(timers, STARTS_PER_TURN, 2 * streamsMax)
+    // Loaded here, since few processes ever speak HTTP/2.
+    const { createServer } = require('node:http2') as typeof import('node:http2')
+    this.server = createServer({
+      maxSessionMemory: SESSION_MEGABYTES_MAX,
+      settings: {
+        maxConcurrentStreams: streamsMax,
+        maxHeaderListSize: 2 * headerBytesMax,
+        initialWindowSize: WINDOW_BYTES,
+      },
+    })
+  }
+
+  /** @param accept Gets a connection for each request, and must set its handlers immediately. */
+  serve(connection: Connection, accept: (request: Connection) => void): Http2Link {
+    const bytes = new HttpStream(connection)
+    let session: ServerHttp2Session | undefined
+    this.server.once('session', (created) => {
+      session = created
+    })
+    this.server.emit('connection', bytes)
+    session!.setLocalWindowSize(2 * WINDOW_BYTES)
+    const backlog = new Http2Backlog(this.spare, (isBlocked) => bytes.block(isBlocked))
+    session!.on('stream', (stream, headers) => {
+      // 'close' follows each error.
+      stream.on('error', () => {})
+      // Node.js reports a stream a tick after it has begun, and it may have been reset since.
+      if (stream.destroyed) return
+      // After a reset without an error, Node.js would wait until the request has been read.
+      stream.on('aborted', () => stream.destroy())
+      stream.pause()
+      if (!stream.endAfterHeaders) backlog.add(stream)
+      const cancel = this.starts.add(() => {
+        if (stream.destroyed) return
+        const request = new Http2StreamConnection(stream, headers, connection, this.timers)
+        stream.resume()
+        accept(request)
+        request.start()
+      })
+      if (cancel !== undefined) stream.once('close', cancel)
+    })
+    return {
+      receive: (chunk) => {
+        bytes.receive(chunk)
+        backlog.recount()
+      },
+      drained: () => bytes.drained(),
+      goAway: () => session!.close(),
+      closed: () => {
+        // The session ends first: Node.js 20.3 crashes if it writes after `bytes` has been
+        // destroyed.
+        session!.destroy()
+        bytes.destroy()
+      },
+    }
+  }
+}

@@ -1,0 +1,209 @@
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
+import { drainHighWaterBytes } from '../format'
+import type { Channel, Connection, ConnectionHandlers } from '../ports/network'
+import type { Timer, Timers } from '../ports/timers'
+
+/** Output is sent in parts of this size, so that `sentBytes` shows a slow reader's progress. */
+const SLICE_BYTES = 64 * 1024
+/** After `end`, the stream is reset if the client takes nothing for this long. */
+const LINGER_MS = 60_000
+/** Headers about a connection, which HTTP/2 does not allow. */
+const CONNECTION_HEADERS = /^(connection|keep-alive|transfer-encoding|upgrade)$/
+const HEAD_END = '\r\n\r\n'
+const CRLF = Buffer.from('\r\n')
+const LAST_CHUNK = Buffer.from('0\r\n\r\n')
+
+/**
+ * One stream of HTTP/2 as a connection with one request of HTTP/1.1. The owner writes the answer
+ * without chunks, and then calls `end`. Any other way to close resets the stream, so the client
+ * knows that the answer is incomplete.
+ */
+export class Http2StreamConnection implements Connection {
+  bufferedBytes = 0
+  sentBytes = 0
+  private handlers: ConnectionHandlers | undefined
+  /** The answer's head, as far as it is written. Undefined when the head has been sent. */
+  private head: Buffer | undefined = Buffer.alloc(0)
+  private unsent: Buffer[] = []
+  private isSending = false
+  private needsDrain = false
+  private isEnding = false
+  private linger: Timer | undefined
+
+  constructor(
+    private readonly stream: ServerHttp2Stream,
+    private readonly headers: IncomingHttpHeaders,
+    private readonly carrier: Connection,
+    private readonly timers: Timers,
+  ) {}
+
+  get remote(): string {
+    return this.carrier.remote
+  }
+
+  get local(): string {
+    return this.carrier.local
+  }
+
+  get channel(): Channel | undefined {
+    return this.carrier.channel
+  }
+
+  setHandlers(handlers: ConnectionHandlers): void {
+    this.handlers = handlers
+  }
+
+  /** Delivers the request. Call it once, after `setHandlers`. */
+  start(): void {
+    const { stream, headers } = this
+    const handlers = this.handlers!
+    const isChunked = !stream.endAfterHeaders && headers['content-length'] === undefined
+    stream.on('close', () => {
+      this.linger?.cancel()
+      this.unsent = []
+      this.bufferedBytes = 0
+      handlers.onClose()
+    })
+    handlers.onData(requestHead(headers, isChunked))
+    stream.on('data', (part: Buffer) => {
+      if (part.length === 0 || this.isEnding) return
+      const size = Buffer.from(`${part.length.toString(16)}\r\n`)
+      handlers.onData(isChunked ? Buffer.concat([size, part, CRLF]) : part)
+    })
+    stream.on('end', () => {
+      // Node.js also emits 'end' after a reset, and a part of a body must not pass for all of it.
+      if (isChunked && !this.isClosed) handlers.onData(Buffer.from(LAST_CHUNK))
+    })
+  }
+
+  write(bytes: Buffer): void {
+    if (this.isEnding || this.isClosed) return
+    const body = this.head === undefined ? bytes : this.takeHead(Buffer.concat([this.head, bytes]))
+    if (body.length === 0) return
+    this.unsent.push(body)
+    this.bufferedBytes += body.length
+    this.needsDrain ||= this.bufferedBytes >= drainHighWaterBytes
+    this.send()
+  }
+
+  writeAll(parts: readonly Buffer[]): void {
+    for (const part of parts) this.write(part)
+  }
+
+  pause(): void {
+    if (!this.isEnding) this.stream.pause()
+  }
+
+  resume(): void {
+    this.stream.resume()
+  }
+
+  end(): void {
+    if (this.isEnding || this.isClosed) return
+    this.isEnding = true
+    if (this.head !== undefined) {
+      this.destroy()
+      return
+    }
+    // The rest of the request is discarded.
+    this.stream.resume()
+    this.lingerFrom(this.sentBytes)
+    this.send()
+  }
+
+  destroy(): void {
+    // Without an error, the reset would have the code NO_ERROR, which clients take for the end.
+    this.stream.destroy(new Error('the answer was cut off'))
+  }
+
+  reset(): void {
+    this.destroy()
+  }
+
+  private get isClosed(): boolean {
+    return this.stream.closed || this.stream.destroyed
+  }
+
+  /** Sends the complete heads in these bytes. @returns the beginning of the body. */
+  private takeHead(bytes: Buffer): Buffer {
+    const length = bytes.indexOf(HEAD_END)
+    if (length < 0) {
+      this.head = bytes
+      return bytes.subarray(0, 0)
+    }
+    const headers = answerHeaders(bytes.toString('latin1', 0, length))
+    const rest = bytes.subarray(length + HEAD_END.length)
+    if (Number(headers[':status']) < 200) {
+      this.stream.additionalHeaders(headers)
+      return this.takeHead(rest)
+    }
+    this.head = undefined
+    this.stream.respond(headers)
+    return rest
+  }
+
+  private send(): void {
+    const { stream, unsent } = this
+    if (this.isSending || this.isClosed) return
+    if (unsent.length === 0) {
+      if (this.isEnding) stream.end()
+      return
+    }
+    const slice = takeSlice(unsent)
+    this.isSending = true
+    stream.write(slice, () => {
+      this.isSending = false
+      if (stream.destroyed) return
+      this.bufferedBytes -= slice.length
+      this.sentBytes += slice.length
+      this.send()
+      if (this.bufferedBytes > 0 || !this.needsDrain) return
+      this.needsDrain = false
+      this.handlers?.onDrain?.()
+    })
+  }
+
+  private lingerFrom(sentBytes: number): void {
+    this.linger = this.timers.after(LINGER_MS, () => {
+      if (this.sentBytes === sentBytes) this.destroy()
+      else this.lingerFrom(this.sentBytes)
+    })
+  }
+}
+
+/** Removes up to `SLICE_BYTES` from the beginning of a list, and returns them. */
+function takeSlice(parts: Buffer[]): Buffer {
+  let [count, bytes] = [0, 0]
+  while (count < parts.length && bytes + parts[count]!.length <= SLICE_BYTES) {
+    bytes += parts[count++]!.length
+  }
+  if (count > 0) return Buffer.concat(parts.splice(0, count), bytes)
+  const large = parts[0]!
+  parts[0] = large.subarray(SLICE_BYTES)
+  return large.subarray(0, SLICE_BYTES)
+}
+
+/** Node.js has already refused headers with line breaks, and a wrong Content-Length. */
+function requestHead(headers: IncomingHttpHeaders, isChunked: boolean): Buffer {
+  const { ':method': method, ':path': path = '', ':authority': authority, host } = headers
+  const lines = [`${method} ${path} HTTP/1.1`, 'connection: close']
+  if (authority !== undefined && authority !== host) lines.push(`host: ${authority}`)
+  if (isChunked) lines.push('transfer-encoding: chunked')
+  for (const [name, values] of Object.entries(headers)) {
+    if (!name.startsWith(':')) lines.push(...[values].flat().map((value) => `${name}: ${value}`))
+  }
+  return Buffer.from(lines.join('\r\n') + HEAD_END, 'latin1')
+}
+
+function answerHeaders(head: string): Record<string, string | string[]> {
+  const [statusLine, ...lines] = head.split('\r\n')
+  const headers: Record<string, string | string[]> = { ':status': statusLine!.split(' ')[1]! }
+  for (const line of lines) {
+    const colon = line.indexOf(':')
+    const [name, value] = [line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim()]
+    if (CONNECTION_HEADERS.test(name)) continue
+    const earlier = headers[name]
+    headers[name] = earlier === undefined ? value : [earlier, value].flat()
+  }
+  return headers
+}

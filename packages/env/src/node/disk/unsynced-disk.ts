@@ -1,0 +1,17 @@
+import type { DiskFile } from '../../ports/disk'
+import { NodeDisk } from './node-disk'
+
+/**
+ * A disk for data that is deleted when its program ends, so that no power cut can matter. It skips
+ * all syncs, of which each flushes the whole drive's cache on macOS.
+ */
+export class UnsyncedDisk extends NodeDisk {
+  override async open(path: string, mode: 'read' | 'append' | 'create'): Promise<DiskFile> {
+    const file = await super.open(path, mode)
+    // Like a sync, this ends in a later turn, and fails if the file is closed.
+    file.sync = async () => void (await file.size())
+    return file
+  }
+
+  override async syncDirectory(): Promise<void> {}
+}

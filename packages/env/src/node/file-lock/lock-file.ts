@@ -1,0 +1,404 @@
+/**
+ * A lock that ends with its owner. It is a file that contains the owner's claim (`lock-claim.ts`).
+ *
+ * The file always appears complete: the claim is written to another file, which is then linked to
+ * the path of the lock, or renamed to replace a dead owner's file. Replacing a dead owner's file
+ * needs a second lock of the same kind. So if several processes find the same dead owner, one of
+ * them replaces it and the others are refused.
+ *
+ * An owner's sign of life (`sign-of-life.ts`) shows whether it is alive, also to other containers
+ * and hosts. Owners of earlier releases have no such sign; only their pid is checked.
+ *
+ * A cleanup job may delete the lock file of a live owner. So a process acquires the lock in four
+ * steps:
+ *
+ * 1. Put its claim into the lock file.
+ * 2. Look for signs of life of other owners. If there is one, give up.
+ * 3. Mark its own sign: this process is the owner.
+ * 4. Check that the lock file still contains its claim.
+ *
+ * Only one process can pass. Suppose that another one passed step 4 before us. If our claim was
+ * older than its check, the lock file no longer contained our claim at that time; and as no process
+ * claims twice, our step 4 fails. If our claim was newer, our step 2 finds the mark of its step 3.
+ *
+ * An owner checks both files regularly, and restores them if they were deleted. An owner that was
+ * paused for long restores nothing: another process may have used the directory and left again.
+ */
+
+import { randomUUID } from 'node:crypto'
+import { existsSync, promises, readFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { DiskLock } from '../../ports/disk'
+import { systemCode } from '../../system-error'
+import { renameFile } from '../disk/held-files'
+import { PRIVATE_FILE } from '../disk/private-files'
+import { type Claim, claimFor, isInPidScope, parseClaim, runsHere } from './lock-claim'
+import { readIfExists, removeIfExists } from './shared-files'
+import {
+  BEAT_TIMES,
+  type BeatTimes,
+  claimsToOwn,
+  isAbandoned,
+  isStrayLock,
+  removeSign,
+  SignOfLife,
+  showsLife,
+  signId,
+} from './sign-of-life'
+
+/**
+ * A process that replaces a dead owner's file may die, too, and its lock must then be replaced in
+ * the same way. Each further level needs one more crash at exactly that moment.
+ */
+const takeoverDepthMax = 4
+const attemptsMax = 16
+/** On file systems without hard links a claim may be visible before it is complete. */
+const wholeAfterMs = 100
+/**
+ * A file that is still empty after this time belongs to a process that was killed before it could
+ * write its claim.
+ */
+const unwrittenMsMax = 60_000
+/** An owner restores its lock file at its next beat, unless it runs an earlier release. */
+const beatsToRestore = 2
+
+export interface FileLock extends DiskLock {
+  /**
+   * Call it before and after each change of the files that the lock protects: see `LockLease`.
+   * Undefined if a paused owner cannot lose the lock.
+   * @throws Error with code 'ELOCKED' once another process may have taken the lock.
+   */
+  readonly guard: (() => void) | undefined
+}
+
+/** @throws Error with code 'ELOCKED', which names the path and the owner's pid. */
+export async function acquireLockFile(path: string, times = BEAT_TIMES): Promise<FileLock> {
+  const id = `${lockName(path)}-${randomUUID()}`
+  const claim = await claimFor(id)
+  // The sign comes before the claim, because other processes that read the claim look for the sign.
+  const sign = await SignOfLife.show(dirname(path), id, claim, times)
+  const claimant = new Claimant(claim, id, times)
+  try {
+    await claimant.take(path)
+    await claimant.tidy(path)
+    await claimant.refuseSecond(path)
+    await sign.setOwner(true)
+    if (!(await claimant.holds(path))) throw await lockedError(path, await readClaim(path))
+    return new LockFile(path, claimant, sign, times)
+  } catch (error) {
+    await claimant.removeClaim(path).finally(() => sign.end())
+    throw error
+  }
+}
+
+class LockFile implements FileLock {
+  readonly guard: (() => void) | undefined
+  private isLost = false
+  private released: Promise<void> | undefined
+  private checking: Promise<void> | undefined
+  private readonly timer: NodeJS.Timeout
+  private readonly lost: Promise<void>
+  private readonly restored: Promise<void>
+  private onTaken: () => void = () => {}
+  private onRestoring: () => void = () => {}
+
+  constructor(
+    private readonly path: string,
+    private readonly claimant: Claimant,
+    private readonly sign: SignOfLife,
+    { beatMs }: BeatTimes,
+  ) {
+    this.guard = sign.needsLease ? () => this.checkLease() : undefined
+    this.lost = new Promise((resolve) => {
+      this.onTaken = resolve
+    })
+    this.restored = new Promise((resolve) => {
+      this.onRestoring = resolve
+    })
+    this.timer = setInterval(() => {
+      // A failure may be temporary; the next beat tries again.
+      this.checking ??= this.restoreFiles()
+        .catch(() => {})
+        .finally(() => {
+          this.checking = undefined
+        })
+    }, beatMs)
+    this.timer.unref()
+  }
+
+  onLost(run: () => void): void {
+    void this.lost.then(run)
+  }
+
+  onRestored(run: () => void): void {
+    void this.restored.then(run)
+  }
+
+  release(): Promise<void> {
+    this.released ??= this.end()
+    return this.released
+  }
+
+  private async end(): Promise<void> {
+    clearInterval(this.timer)
+    await this.checking
+    // A process that finds no lock file must not find an owner's sign either, so the sign is
+    // changed first.
+    await this.sign.setOwner(false).catch(() => {})
+    await this.claimant.removeClaim(this.path).finally(() => this.sign.end())
+  }
+
+  private checkLease(): void {
+    const isUnchallenged = () => this.claimant.isUnchallenged(this.path)
+    if (!this.isLost && (this.released !== undefined || this.sign.hasLease(isUnchallenged))) return
+    this.lose()
+    const message =
+      `ELOCKED: another process has taken '${this.path}' while this one was paused, ` +
+      'or its files were deleted; nothing more is written until it is opened again'
+    throw Object.assign(new Error(message), { code: 'ELOCKED' })
+  }
+
+  private lose(): void {
+    this.isLost = true
+    clearInterval(this.timer)
+    this.onTaken()
+  }
+
+  /** Restores deleted files, unless another process has taken the lock meanwhile. */
+  private async restoreFiles(): Promise<void> {
+    const isSignGone = await this.sign.isGone()
+    const isHeld = await this.claimant.holds(this.path)
+    // This must follow the reads, because the pause may have come between them.
+    this.checkLease()
+    if (isHeld && !isSignGone) return
+    const other = isHeld ? undefined : await readClaim(this.path)
+    // If our sign was deleted, any process that has claimed the lock may have acquired it. If not,
+    // only a process of an earlier release can have acquired it.
+    if (other !== undefined && (isSignGone || (await this.claimant.isOwner(this.path, other)))) {
+      this.lose()
+      return
+    }
+    if (isSignGone) await this.sign.renew()
+    if (!isHeld) await this.claimant.take(this.path)
+    this.onRestoring()
+  }
+}
+
+/** A process that tries to acquire a lock, including the further locks that this may need. */
+class Claimant {
+  /** A dead owner is checked again before it is replaced. That must not double the wait. */
+  private readonly stopped = new Map<string, string>()
+
+  constructor(
+    private readonly claim: string,
+    private readonly id: string,
+    private readonly times: BeatTimes,
+  ) {}
+
+  /** @throws ELOCKED */
+  async take(path: string, depth = 0): Promise<void> {
+    const draft = `${path}.${randomUUID()}`
+    try {
+      await promises.writeFile(draft, this.claim, { flag: 'wx', mode: PRIVATE_FILE })
+      for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+        if (await this.tryPlace(draft, path)) return
+        const owner = await readClaim(path)
+        if (owner === undefined) continue
+        if (depth === takeoverDepthMax || (await this.isAlive(path, owner))) {
+          throw await lockedError(path, owner)
+        }
+        if (await this.tryReplace(draft, path, depth)) return
+      }
+      throw await lockedError(path, await readClaim(path))
+    } finally {
+      await removeIfExists(draft)
+    }
+  }
+
+  async holds(path: string): Promise<boolean> {
+    return (await readIfExists(path)) === this.claim
+  }
+
+  /**
+   * Whether the lock file has our claim, and no process is about to replace it. Call it after a
+   * beat. A process that replaces a claim first takes the second lock and then reads the counter.
+   * So either it sees the beat, or we see its second lock, or else the claim that it has put.
+   */
+  isUnchallenged(path: string): boolean {
+    if (existsSync(takeoverPath(path))) return false
+    try {
+      return readFileSync(path, 'utf8') === this.claim
+    } catch (error) {
+      if (systemCode(error) === 'ENOENT') return false
+      throw error
+    }
+  }
+
+  async removeClaim(path: string): Promise<void> {
+    // Our file may have been deleted by hand, and the lock acquired by another process. Its file
+    // must stay.
+    if (await this.holds(path)) await removeIfExists(path)
+  }
+
+  /** Whether the process of this claim owns the lock, and is not merely trying to acquire it. */
+  async isOwner(path: string, owner: Claim): Promise<boolean> {
+    const isAsking = owner.id !== undefined && !(await claimsToOwn(dirname(path), owner.id))
+    return !isAsking && (await this.isAlive(path, owner))
+  }
+
+  /**
+   * Gives up the lock if a live owner exists whose lock file was deleted.
+   * @throws ELOCKED
+   */
+  async refuseSecond(path: string): Promise<void> {
+    const directory = dirname(path)
+    for (const name of await promises.readdir(directory)) {
+      const id = signId(name)
+      if (id === undefined || id === this.id || !isForLock(id, path)) continue
+      if (!(await claimsToOwn(directory, id))) continue
+      if (await showsLife(directory, id, this.times, this.stopped)) {
+        await this.removeClaim(path)
+        throw await lockedError(path, await this.restoredClaim(path))
+      }
+      await removeSign(directory, id)
+    }
+  }
+
+  /**
+   * Waits until the owner has restored its lock file, so that the error can name its pid.
+   * @returns the owner's claim; undefined if it does not appear.
+   */
+  private async restoredClaim(path: string): Promise<Claim | undefined> {
+    for (let beat = 0; beat < beatsToRestore; beat += 1) {
+      await pause(this.times.beatMs)
+      const owner = await readClaim(path)
+      if (owner !== undefined) return owner
+    }
+    return undefined
+  }
+
+  /** Removes the files of processes that died while they tried to acquire the lock. */
+  async tidy(path: string): Promise<void> {
+    const prefix = `${basename(path)}.`
+    for (const name of await promises.readdir(dirname(path))) {
+      const id = signId(name)
+      if (id !== undefined && (await isAbandoned(dirname(path), id))) {
+        await removeSign(dirname(path), id)
+      }
+      const left = join(dirname(path), name)
+      if ((await isStrayLock(left)) && (await isOld(left))) await removeIfExists(left)
+      if (!name.startsWith(prefix)) continue
+      const owner = await readClaim(left)
+      if (owner === undefined) continue
+      // A live process may be about to write its claim into a file without a pid.
+      const isAlive = owner.pid === 0 ? !(await isOld(left)) : await this.isAlive(left, owner)
+      if (isAlive) continue
+      await removeSignOf(left, owner)
+      await removeIfExists(left)
+    }
+  }
+
+  /** Puts the claim at `path`, unless another claim is there. */
+  private async tryPlace(draft: string, path: string): Promise<boolean> {
+    try {
+      await promises.link(draft, path)
+      return true
+    } catch (error) {
+      if (systemCode(error) === 'EEXIST') return false
+      if (!WITHOUT_LINKS.includes(systemCode(error))) throw error
+    }
+    try {
+      await promises.writeFile(path, this.claim, { flag: 'wx', mode: PRIVATE_FILE })
+    } catch (error) {
+      if (systemCode(error) === 'EEXIST') return false
+      throw error
+    }
+    // A process that took too long to write its claim may have been replaced, because the claim
+    // seemed torn.
+    return (await readIfExists(path)) === this.claim
+  }
+
+  /** Replaces a dead owner's file by ours, unless another process was faster. */
+  private async tryReplace(draft: string, path: string, depth: number): Promise<boolean> {
+    const takeover = takeoverPath(path)
+    await this.take(takeover, depth + 1)
+    try {
+      // Only the holder of `takeover` replaces a dead owner's file, so what we read now cannot
+      // change.
+      const owner = await readClaim(path)
+      if (owner === undefined || (await this.isAlive(path, owner))) return false
+      await renameFile(draft, path)
+      await removeSignOf(path, owner)
+      return true
+    } finally {
+      await this.removeClaim(takeover)
+    }
+  }
+
+  private async isAlive(path: string, owner: Claim): Promise<boolean> {
+    if (owner.pid === 0) {
+      await pause(wholeAfterMs)
+      const now = await readClaim(path)
+      return now !== undefined && now.pid !== 0
+    }
+    const isLocal = await isInPidScope(owner)
+    if (isLocal && !(await runsHere(owner))) return false
+    if (owner.id === undefined) return true
+    // That a process with this pid runs here is not enough: the directory may be a copy of the one
+    // that it uses.
+    return (await showsLife(dirname(path), owner.id, this.times, this.stopped)) ?? isLocal
+  }
+}
+
+function takeoverPath(path: string): string {
+  return `${path}.takeover`
+}
+
+/** The name as a part of a file name, without spaces and commas. */
+function lockName(path: string): string {
+  return encodeURIComponent(basename(path))
+}
+
+/**
+ * Whether a sign belongs to this lock and not to another one in the same directory. The signs of
+ * earlier releases name no lock, and count for every lock.
+ */
+function isForLock(id: string, path: string): boolean {
+  const name = /^(.+)-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.exec(id)?.[1]
+  return name === undefined || name === lockName(path)
+}
+
+/** The errors of file systems without hard links, such as FAT, exFAT and some network shares. */
+const WITHOUT_LINKS: readonly unknown[] = Object.freeze(['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK'])
+
+/**
+ * Whether a file is so old that its process cannot still be about to write a line. By the wall
+ * clock, since files have no other time.
+ */
+async function isOld(path: string): Promise<boolean> {
+  const found = await promises.stat(path).catch(() => undefined)
+  return found !== undefined && Date.now() - found.mtimeMs > unwrittenMsMax
+}
+
+/** Removes a dead owner's sign of life. */
+async function removeSignOf(path: string, { id }: Claim): Promise<void> {
+  if (id !== undefined) await removeSign(dirname(path), id)
+}
+
+/** @returns undefined when the file does not exist. */
+async function readClaim(path: string): Promise<Claim | undefined> {
+  const text = await readIfExists(path)
+  return text === undefined ? undefined : parseClaim(text)
+}
+
+async function lockedError(path: string, owner: Claim | undefined): Promise<Error> {
+  const by = owner === undefined ? 'another process' : `the process with pid ${owner.pid}`
+  const isRemote = owner?.host !== undefined && !(await isInPidScope(owner))
+  const where = isRemote
+    ? ` in another container or on another machine, ${owner.host}; if that is gone for good, remove the file`
+    : ''
+  return Object.assign(new Error(`ELOCKED: '${path}' is locked by ${by}${where}`), {
+    code: 'ELOCKED',
+  })
+}

@@ -1,0 +1,45 @@
+import { dirname, resolve, sep } from 'node:path'
+import type { DiskLock } from '../../ports/disk'
+import { acquireLockFile, type FileLock } from './lock-file'
+
+type Guard = FileLock['guard']
+
+/**
+ * The locks of a disk that a paused process can lose. Each guards the files in its directory and
+ * below, so that no user of the disk can forget the check.
+ */
+export class LockGuards {
+  private readonly held = new Set<{ readonly prefix: string; readonly guard: () => void }>()
+
+  /** @throws as `acquireLockFile`. */
+  async lock(path: string): Promise<DiskLock> {
+    const lock = await acquireLockFile(path)
+    if (lock.guard === undefined) return lock
+    const entry = { prefix: resolve(dirname(path)) + sep, guard: lock.guard }
+    this.held.add(entry)
+    return {
+      onLost: (run) => lock.onLost!(run),
+      onRestored: (run) => lock.onRestored!(run),
+      release: () => lock.release().finally(() => this.held.delete(entry)),
+    }
+  }
+
+  /** The guard of the nearest lock above a file; undefined if the file needs none. */
+  of(path: string): Guard {
+    if (this.held.size === 0) return undefined
+    const whole = resolve(path)
+    const above = [...this.held].filter(({ prefix }) => whole.startsWith(prefix))
+    return above.sort((a, b) => b.prefix.length - a.prefix.length)[0]?.guard
+  }
+}
+
+/** Makes a change of files only while the lock is held, and fails if it was lost meanwhile. */
+export function guarded(guard: Guard, change: () => Promise<void>): Promise<void> {
+  return guard === undefined ? change() : between(guard, change)
+}
+
+async function between(guard: () => void, change: () => Promise<void>): Promise<void> {
+  guard()
+  await change()
+  guard()
+}

@@ -1,0 +1,67 @@
+/**
+ * Keeps a paused owner from writing after another process has taken its lock.
+ *
+ * Without a lock of the system, others cannot tell a paused owner from a dead one. They replace it
+ * when its counter (`sign-of-life.ts`) has not changed for `silenceMs`. So the owner calls `check`
+ * before and after each change of a file:
+ *
+ * - While its beats have followed each other within half of that time, and the last one is as
+ *   recent, no process can have seen such a silence. The check only reads the clocks.
+ * - Otherwise the lease has lapsed, and the owner must prove that it still has the lock.
+ *
+ * If the check after a write passes, no other process had the lock when the write was done, so the
+ * next owner will read it. A pause after that check does no harm.
+ *
+ * Each clock may miss a pause: the monotonic one stops while Linux sleeps, and the wall clock can
+ * be set back. So the lease lapses by either.
+ */
+
+import type { Clock } from '../../ports/clock'
+
+/** The readings of both clocks at the start of a beat. */
+export interface BeatStart {
+  readonly monotonicMs: number
+  readonly wallMs: number
+}
+
+export class LockLease {
+  private last: BeatStart
+  private readonly lengthMs: number
+
+  /** Begins with the first beat, which is the creation of the sign. */
+  constructor(
+    private readonly clock: Clock,
+    silenceMs: number,
+  ) {
+    this.lengthMs = silenceMs / 2
+    this.last = this.beginBeat()
+  }
+
+  get hasLapsed(): boolean {
+    const { clock, last, lengthMs } = this
+    return (
+      clock.monotonicMs() - last.monotonicMs > lengthMs || clock.wallMs() - last.wallMs > lengthMs
+    )
+  }
+
+  beginBeat(): BeatStart {
+    return { monotonicMs: this.clock.monotonicMs(), wallMs: this.clock.wallMs() }
+  }
+
+  /** Call it when a beat is in the file. A beat that comes too late proves nothing. */
+  endBeat(start: BeatStart): void {
+    if (!this.hasLapsed) this.last = start
+  }
+
+  /**
+   * Whether this process still has the lock.
+   * @param prove Makes a beat, and then returns whether the files name this process as the owner.
+   */
+  check(prove: () => boolean): boolean {
+    if (!this.hasLapsed) return true
+    const start = this.beginBeat()
+    if (!prove()) return false
+    this.last = start
+    return true
+  }
+}

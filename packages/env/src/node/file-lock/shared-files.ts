@@ -1,0 +1,25 @@
+/** Reads and removes the files of a lock, which other processes use and remove at any time. */
+
+import { promises } from 'node:fs'
+import { systemCode } from '../../system-error'
+import { retryWhileHeld, unlinkFile } from '../disk/held-files'
+import { IS_WINDOWS } from '../platform'
+
+/** The text of a file; undefined if it does not exist. */
+export async function readIfExists(path: string): Promise<string | undefined> {
+  let text: string | undefined
+  const read = async (): Promise<void> => {
+    text = await promises.readFile(path, 'utf8')
+  }
+  // Windows refuses to open a deleted file until its last reader has closed it.
+  await (IS_WINDOWS ? retryWhileHeld(read) : read()).catch(ignoreMissing)
+  return text
+}
+
+export function removeIfExists(path: string): Promise<void> {
+  return unlinkFile(path).catch(ignoreMissing)
+}
+
+function ignoreMissing(error: unknown): void {
+  if (systemCode(error) !== 'ENOENT') throw error
+}

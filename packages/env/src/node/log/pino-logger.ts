@@ -1,0 +1,106 @@
+import pino from 'pino'
+import type { LevelControl, LogFields, Logger, LogLevel } from '../../ports/logger'
+import { type LogBounds, LogFile } from './log-file'
+import { nonBlockingStandardError, STANDARD_ERROR, UnreadOutput } from './unread-output'
+
+/** Accepts whole lines, including the line break. */
+export interface LineOutput {
+  write(line: string): void
+}
+
+export interface LoggerOptions {
+  /** Lines below this level are dropped. Default 'info'. */
+  readonly level?: LogLevel
+  /**
+   * 'stderr'; the path of a file to append to, which is created with its folders; or an object that
+   * gets the lines. Default 'stderr'.
+   */
+  readonly destination?: string | LineOutput
+  /** Converts a line of JSON to what is written, for output that people read. */
+  readonly render?: (json: string) => string
+}
+
+/**
+ * A logger that writes lines of JSON synchronously: nothing logs on a hot path, and the last line
+ * before a crash is the most important one. A line that cannot be written is lost without an error,
+ * and the process never waits for the reader of standard error.
+ */
+export function createLogger(options: LoggerOptions = {}): Logger {
+  const { level = 'info', destination = 'stderr', render = (json) => json } = options
+  const output = outputAt(destination, render)
+  return new PinoLogger(
+    pino(
+      {
+        level,
+        base: { pid: process.pid },
+        timestamp: pino.stdTimeFunctions.isoTime,
+        formatters: { level: (label) => ({ level: label }) },
+        serializers: { error: pino.stdSerializers.err, cause: pino.stdSerializers.err },
+        messageKey: 'event',
+      },
+      { write: (json: string) => output.write(render(json)) },
+    ),
+  )
+}
+
+function outputAt(destination: string | LineOutput, render: (json: string) => string): LineOutput {
+  if (typeof destination !== 'string') return destination
+  return destination === 'stderr' ? standardError(render) : new LogFile(destination, UNBOUNDED)
+}
+
+/** No limits: the user manages the size of the file. */
+const UNBOUNDED: LogBounds = Object.freeze({ bytesMax: Number.POSITIVE_INFINITY, partsMax: 0 })
+
+function standardError(render: (json: string) => string): LineOutput {
+  const file = nonBlockingStandardError()
+  if (file === undefined) return standardErrorFile()
+  return new UnreadOutput(file, (dropped) => {
+    const time = new Date().toISOString()
+    const event = 'lines were dropped: nobody has read them'
+    return render(`${JSON.stringify({ level: 'warn', time, pid: process.pid, dropped, event })}\n`)
+  })
+}
+
+function standardErrorFile(): LineOutput {
+  const output = pino.destination({ dest: STANDARD_ERROR, sync: true })
+  // Without a listener an error here, such as a full disk, would end the process.
+  output.removeAllListeners('error')
+  output.on('error', () => {})
+  return output
+}
+
+class PinoLogger implements Logger {
+  readonly levelControl: LevelControl
+
+  constructor(private readonly pino: pino.Logger) {
+    this.levelControl = {
+      usual: pino.level as LogLevel,
+      get level() {
+        return pino.level as LogLevel
+      },
+      set level(level) {
+        pino.level = level
+      },
+    }
+  }
+
+  debug(event: string, fields: LogFields = {}): void {
+    this.pino.debug(fields, event)
+  }
+
+  info(event: string, fields: LogFields = {}): void {
+    this.pino.info(fields, event)
+  }
+
+  warn(event: string, fields: LogFields = {}): void {
+    this.pino.warn(fields, event)
+  }
+
+  error(event: string, fields: LogFields = {}): void {
+    this.pino.error(fields, event)
+  }
+
+  child(fields: LogFields): Logger {
+    return new PinoLogger(this.pino.child(fields))
+  }
+}

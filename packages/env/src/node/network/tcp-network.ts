@@ -1,0 +1,125 @@
+import { lookup as systemLookup } from 'node:dns'
+import { connect, createServer, type LookupFunction, type Server } from 'node:net'
+import { drainHighWaterBytes, formatAddress } from '../../format'
+import { type Logger, silentLogger } from '../../ports/logger'
+import type {
+  Address,
+  Connection,
+  ConnectionHandlers,
+  Listener,
+  Network,
+} from '../../ports/network'
+import type { DialTls, Tls } from '../../ports/tls'
+import { RepeatedLines } from '../../repeated-lines'
+import { NodeTimers } from '../node-timers'
+import { connectionsPossible } from '../process/open-files'
+import { NODE_TLS } from '../tls/node-tls'
+import { TlsConnection } from '../tls/tls-connection'
+import { type Lookup, listenEverywhere, portOf } from './listen-everywhere'
+import { received, TcpConnection } from './tcp-connection'
+
+/**
+ * After this much silence the system starts to check whether the peer of an idle connection is
+ * alive.
+ */
+const keepAliveDelayMs = 10_000
+/**
+ * How long to try each address of a name before the next one; the last has no such limit. The 250
+ * ms that Node.js allows by default are too short for a slow link: only the last address could ever
+ * be reached.
+ */
+const attemptTimeoutMs = 2_000
+
+const socketOptions = {
+  allowHalfOpen: true,
+  noDelay: true,
+  keepAlive: true,
+  keepAliveInitialDelay: keepAliveDelayMs,
+} as const
+
+export class TcpNetwork implements Network {
+  private possible: number | undefined
+
+  constructor(
+    private readonly logger: Logger = silentLogger,
+    private readonly lookup: Lookup = systemLookup,
+  ) {}
+
+  get connectionsMax(): number | undefined {
+    this.possible ??= connectionsPossible() ?? Number.POSITIVE_INFINITY
+    return this.possible
+  }
+
+  get tls(): Tls {
+    return NODE_TLS
+  }
+
+  async listen(address: Address, accept: (connection: Connection) => void): Promise<Listener> {
+    const lines = new RepeatedLines(this.logger, new NodeTimers())
+    const servers = await listenEverywhere(address, this.lookup, () =>
+      createServer(
+        { ...socketOptions, highWaterMark: drainHighWaterBytes, pauseOnConnect: true },
+        (socket) => accept(TcpConnection.accepted(socket)),
+      ),
+    )
+    for (const server of servers) {
+      // For example EMFILE: this connection is lost, but the next one may be accepted.
+      server.on('error', (error) => lines.warn('accept failed', { error }))
+    }
+    return new TcpListener(servers, address.host, lines)
+  }
+
+  dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls, turn = 0): Connection {
+    const options = {
+      ...socketOptions,
+      host: address.host,
+      port: address.port,
+      lookup: turn === 0 ? this.lookup : rotated(this.lookup, turn),
+      autoSelectFamilyAttemptTimeout: attemptTimeoutMs,
+    }
+    if (tls !== undefined) return TlsConnection.dialled(connect(options), address, tls, handlers)
+    const take = (length: number): boolean => connection.take(length)
+    const socket = connect({
+      ...options,
+      onread: { buffer: received, callback: take },
+      // Passed on to the stream, although the type of `connect` does not have it.
+      ...{ writableHighWaterMark: drainHighWaterBytes },
+    })
+    const connection = new TcpConnection(socket, formatAddress(address))
+    connection.setHandlers(handlers)
+    return connection
+  }
+}
+
+function rotated(lookup: LookupFunction, turn: number): LookupFunction {
+  return (host, options, done) =>
+    lookup(host, options, (error, found, family) => {
+      if (!Array.isArray(found)) return done(error, found, family)
+      const at = turn % found.length
+      done(error, [...found.slice(at), ...found.slice(0, at)])
+    })
+}
+
+class TcpListener implements Listener {
+  readonly address: Address
+  private closed: Promise<void> | undefined
+
+  constructor(
+    private readonly servers: readonly Server[],
+    host: string,
+    private readonly lines: RepeatedLines,
+  ) {
+    this.address = { host, port: portOf(servers[0]!) }
+  }
+
+  close(): Promise<void> {
+    this.closed ??= new Promise((resolve) => {
+      // The callback of `server.close` also waits for accepted connections, which stay open. The
+      // port itself is free as soon as the call returns.
+      for (const server of this.servers) server.close()
+      this.lines.close()
+      setImmediate(resolve)
+    })
+    return this.closed
+  }
+}

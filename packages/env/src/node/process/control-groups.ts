@@ -1,0 +1,80 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { totalmem } from 'node:os'
+import type { MemoryLimit } from '../../ports/usage'
+
+/**
+ * Reads the limits that Linux's control groups, of version 1 or 2, set for this process. Containers
+ * and systemd's `MemoryMax` and `TasksMax` use them. `process.constrainedMemory()` is not enough:
+ * it misses the limits of the groups above the process's own.
+ */
+
+/** Returns a file's text; undefined if it cannot be read. */
+export type ReadText = (path: string) => string | undefined
+
+const ROOT = '/sys/fs/cgroup'
+/** Above `memory.high` a process is not killed, but slowed until it is of no use. */
+const MEMORY_FILES: readonly string[] = ['memory.max', 'memory.high', 'memory.limit_in_bytes']
+
+/**
+ * The lowest limit on this process's memory. A limit of a group further up counts as the size of
+ * the machine, because other programs share it: for example all pods of a Kubernetes node.
+ */
+export function findMemoryLimit(
+  read: ReadText = readText,
+  machineBytes: number = totalmem(),
+): Pick<MemoryLimit, 'bytes' | 'source'> {
+  const [ownBytes = Number.POSITIVE_INFINITY, ...above] = groupsOf('memory', read).flatMap(
+    (group) => {
+      const texts = MEMORY_FILES.map((name) => read(`${group}/${name}`))
+      return texts.some((text) => text !== undefined) ? [Math.min(...texts.map(limitIn))] : []
+    },
+  )
+  const sharedBytes = Math.min(machineBytes, ...above)
+  return ownBytes <= sharedBytes && ownBytes < machineBytes
+    ? { bytes: ownBytes, source: 'container' }
+    : { bytes: sharedBytes, source: 'machine' }
+}
+
+/** How many more threads the groups allow. Infinity if they set no limit. */
+export function findThreadsLeft(read: ReadText = readText): number {
+  const left = groupsOf('pids', read).map((group) => {
+    const max = limitIn(read(`${group}/pids.max`))
+    return Number.isFinite(max) ? max - (Number(read(`${group}/pids.current`)) || 0) : max
+  })
+  return Math.min(...left)
+}
+
+/**
+ * The directories of the process's group and of those above it, its own first. Some may be missing:
+ * a container often has its own group at the root, whatever path the kernel reports.
+ */
+function groupsOf(controller: string, read: ReadText): string[] {
+  const lines = (read('/proc/self/cgroup') ?? '').split('\n')
+  const entries = lines.flatMap((line) => {
+    const [, controllers, path] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? []
+    return path === undefined ? [] : [{ controllers: controllers!, path }]
+  })
+  // If a system has both versions, a controller belongs to version 1 if that lists it.
+  const entry =
+    entries.find(({ controllers }) => controllers.split(',').includes(controller)) ??
+    entries.find(({ controllers }) => controllers === '')
+  if (entry === undefined) return []
+  const root = entry.controllers === '' ? ROOT : `${ROOT}/${controller}`
+  const names = entry.path.split('/').filter((name) => name !== '' && name !== '..')
+  return [...names.map((_, up) => [root, ...names.slice(0, names.length - up)].join('/')), root]
+}
+
+/** Without a limit, a file has the word 'max', or in version 1 a very large number. */
+function limitIn(text: string | undefined): number {
+  const limit = Number(text)
+  return limit > 0 ? limit : Number.POSITIVE_INFINITY
+}
+
+export function readText(path: string): string | undefined {
+  try {
+    // Most of these files are missing, and an exception costs more than the check.
+    return existsSync(path) ? readFileSync(path, 'utf8') : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * Recognizes and stops a process that an earlier command has started. Its pid is not enough, since
+ * another program may have that by now. So an identity also has:
+ *
+ * - on Linux, the boot id and the start time from /proc;
+ * - on macOS and other Unix systems, the start time that `ps` prints;
+ * - on Windows, the name of the process's stop pipe.
+ */
+import type { ChildProcess, SpawnOptions } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { systemCode } from '../../system-error'
+import { IS_WINDOWS } from '../platform'
+import {
+  isStopPipe,
+  newStopPipe,
+  STOP_PIPE_VARIABLE,
+  standInFor,
+  stopPipeExists,
+  writeToStopPipe,
+} from './stop-pipe'
+
+export interface ProcessIdentity {
+  readonly pid: number
+  /** Null if unknown. Then the pid alone must do, except on Windows. */
+  readonly startedAs: string | null
+}
+
+export interface IdentifiedChild {
+  readonly child: ChildProcess
+  readonly identity: ProcessIdentity
+}
+
+const ENDED = 'ended'
+/** Begins a start time from `ps`. Releases up to 0.4.0 stored the user's local time without it. */
+const IN_UTC = 'UTC '
+
+/**
+ * Starts a program that calls `onStopRequest` and handles SIGTERM.
+ * @throws the system's error if it cannot be started.
+ */
+export async function startIdentified(
+  program: string,
+  args: readonly string[],
+  options: SpawnOptions,
+): Promise<IdentifiedChild> {
+  const { spawn } = require('node:child_process') as typeof import('node:child_process')
+  const pipe = IS_WINDOWS ? newStopPipe() : undefined
+  const env = { ...(options.env ?? process.env), ...(pipe && { [STOP_PIPE_VARIABLE]: pipe }) }
+  const child = spawn(program, args, { ...options, env, windowsHide: true })
+  await new Promise((resolve, reject) => {
+    child.once('spawn', resolve)
+    // The listener stays, as the channel to a child that has just ended reports an error, too.
+    child.on('error', reject)
+  })
+  if (pipe === undefined) return { child, identity: identityOf(child.pid!) }
+  standInFor(child, pipe)
+  return { child, identity: { pid: child.pid!, startedAs: pipe } }
+}
+
+/** Identifies any process. On Windows that is impossible, and the process counts as ended. */
+export function identityOf(pid: number): ProcessIdentity {
+  return { pid, startedAs: (IS_WINDOWS ? undefined : startedAs(pid)) ?? null }
+}
+
+/** Whether this process still runs, and not another one with its pid. */
+export function isRunning({ pid, startedAs: recorded }: ProcessIdentity): boolean {
+  if (!pidExists(pid)) return false
+  if (IS_WINDOWS) return isStopPipe(recorded) && stopPipeExists(recorded)
+  const now = startedAs(pid, recorded?.startsWith(IN_UTC) === false)
+  if (now === ENDED) return false
+  return now === undefined || recorded === null || now === recorded
+}
+
+/**
+ * Asks a process to end in an orderly way.
+ * @returns false if the request was not delivered, and should be repeated.
+ */
+export function askToStop(identity: ProcessIdentity): boolean {
+  if (IS_WINDOWS) return isStopPipe(identity.startedAs) && writeToStopPipe(identity.startedAs)
+  signal(identity, 'SIGTERM')
+  return true
+}
+
+export function killProcess(identity: ProcessIdentity): void {
+  signal(identity, 'SIGKILL')
+}
+
+function signal(identity: ProcessIdentity, name: NodeJS.Signals): void {
+  // Checked right before the signal, as the pid may belong to another process by now.
+  if (!isRunning(identity)) return
+  try {
+    process.kill(identity.pid, name)
+  } catch (error) {
+    // The process ended in between.
+    if (systemCode(error) !== 'ESRCH') throw error
+  }
+}
+
+function pidExists(pid: number): boolean {
+  try {
+    process.kill(pid, 0)
+    return true
+  } catch (error) {
+    // The process exists, but belongs to another user.
+    return systemCode(error) === 'EPERM'
+  }
+}
+
+/** @returns `ENDED` if the process has ended but its parent has not noticed; undefined if unknown. */
+function startedAs(pid: number, isLocal = false): string | undefined {
+  return process.platform === 'linux' ? startFromProc(pid) : startFromPs(pid, isLocal)
+}
+
+/** @see proc_pid_stat(5): state is field 3, starttime field 22; the name, field 2, may contain ')'. */
+function startFromProc(pid: number): string | undefined {
+  const stat = contents(`/proc/${pid}/stat`)
+  if (stat === undefined) return undefined
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  if (fields[0] === 'Z' || fields[0] === 'X') return ENDED
+  return `${contents('/proc/sys/kernel/random/boot_id')?.trim() ?? ''}:${fields[19]}`
+}
+
+/** @param isLocal Whether to use the user's time zone and language, which may change at any time. */
+function startFromPs(pid: number, isLocal: boolean): string | undefined {
+  const { spawnSync } = require('node:child_process') as typeof import('node:child_process')
+  const env = { ...process.env, ...(!isLocal && { TZ: 'UTC0', LC_ALL: 'C' }) }
+  const args = ['-o', 'state=', '-o', 'lstart=', '-p', String(pid)]
+  const { stdout } = spawnSync('ps', args, { encoding: 'utf8', env })
+  const [, state, time] = /^(\S+)\s+(.+)$/.exec(stdout?.trim() ?? '') ?? []
+  if (state === undefined) return undefined
+  if (state.startsWith('Z')) return ENDED
+  return isLocal ? time : IN_UTC + time
+}
+
+function contents(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,30 @@
+import type { ErrorDescription } from '../../jobs/job-errors'
+
+/** The messages between `ThreadWorkers` and `worker-thread.ts`. */
+
+/** The data that a thread starts with. */
+export interface ThreadData {
+  readonly module: string
+  readonly name: string
+  /**
+   * One shared word: all jobs up to this id are cancelled. A busy job can read it without yielding.
+   */
+  readonly cancelledId: Int32Array
+}
+
+/** The ids of a thread's jobs rise from 1. */
+export interface ThreadRequest {
+  readonly id: number
+  readonly job: unknown
+}
+
+/** A message for the running job. */
+export interface ThreadMessage {
+  readonly id: number
+  readonly message: unknown
+}
+
+export type ThreadReply =
+  | { readonly type: 'progress'; readonly id: number; readonly message: unknown }
+  | { readonly type: 'done'; readonly id: number; readonly result: unknown }
+  | { readonly type: 'failed'; readonly id: number; readonly error: ErrorDescription }

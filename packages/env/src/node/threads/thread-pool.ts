@@ -1,0 +1,82 @@
+import { performance } from 'node:perf_hooks'
+import { DiskPace } from '../../ports/disk-pace'
+import { ThreadShare } from '../../thread-share'
+import { findThreadsLeft, type ReadText, readText } from '../process/control-groups'
+
+/**
+ * libuv's pool of threads, on which Node.js runs calls of files, lookups of names and hashes of
+ * passwords. It belongs to the whole process. All its threads start at its first use, and their
+ * number is fixed from then on.
+ */
+
+const USUAL_THREADS = 4
+const THREADS_MAX = 1_024
+/** With 48 of these for reads, a disk that takes 50 ms serves 960 a second. */
+const NODE_THREADS = 64
+/** libuv aborts if it cannot start a thread, so the pool takes only this share of those allowed. */
+const ALLOWED_SHARE = 1 / 4
+
+/** Gives the pool the size for a node, unless the user has set one. Call it before any use. */
+export function enlargeThreadPool(): void {
+  // On Windows, libuv does not see changes of the environment.
+  if (process.platform === 'win32') return
+  process.env.UV_THREADPOOL_SIZE ||= String(nodeThreads(readText, process.arch.includes('64')))
+}
+
+/** How many threads a node's pool can have within the limits of this process. */
+export function nodeThreads(read: ReadText, hasWideAddresses: boolean): number {
+  const limits = read('/proc/self/limits') ?? ''
+  // Each thread reserves 8 MiB of addresses for its stack.
+  if (!hasWideAddresses || /^Max (address space|data size)\s+\d/m.test(limits)) return USUAL_THREADS
+  // This limit counts the threads of all the user's processes.
+  const ofUser = Number(/^Max processes\s+(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY)
+  const allowed = Math.floor(Math.min(findThreadsLeft(read), ofUser / 4) * ALLOWED_SHARE)
+  return Math.max(USUAL_THREADS, Math.min(NODE_THREADS, allowed))
+}
+
+/** The size of the pool, which must have started. */
+export function poolSize(given: string | undefined, read: ReadText): number {
+  if (given === undefined) return USUAL_THREADS
+  const size = Math.min(THREADS_MAX, Math.max(1, Number.parseInt(given, 10) || 1))
+  // The variable has no effect if a program sets it after the pool's first use.
+  const threads = /^Threads:\s+(\d+)/m.exec(read('/proc/self/status') ?? '')?.[1]
+  return Number(threads) <= size ? Math.min(size, USUAL_THREADS) : size
+}
+
+const share = new ThreadShare(() => poolSize(process.env.UV_THREADPOOL_SIZE, readText))
+
+/** The pace of all reads of this process. */
+export const diskPace: DiskPace = new DiskPace(() => process.resourceUsage().fsRead)
+
+/** Runs a read of this many bytes when the pool has a thread to spare. */
+export async function readInPool<Result>(
+  bytes: number,
+  read: () => Promise<Result>,
+): Promise<Result> {
+  const cost = ThreadShare.costOf(bytes)
+  const turn = share.enter(cost)
+  if (turn !== undefined) await turn
+  const startedMs = performance.now()
+  const idleBeforeMs = performance.nodeTiming.idleTime
+  try {
+    return await read()
+  } finally {
+    const nowMs = performance.now()
+    share.leave(cost, startedMs, nowMs)
+    // Copying a large piece takes long on any disk.
+    if (cost === 1) {
+      diskPace.noteThreadRead(nowMs - startedMs, performance.nodeTiming.idleTime - idleBeforeMs)
+    }
+  }
+}
+
+/** Runs the hash of a password on a thread of the reads' share, before the reads that wait. */
+export async function hashInPool<Result>(hash: () => Promise<Result>): Promise<Result> {
+  await share.enter(1, true)
+  const startedMs = performance.now()
+  try {
+    return await hash()
+  } finally {
+    share.leave(1, startedMs, performance.now())
+  }
+}

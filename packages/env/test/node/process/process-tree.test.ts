@@ -1,0 +1,38 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { testOnUnix } from '../../../../../test/needs'
+import { HAS_PROCESS_GROUPS, ProgramStopper } from '../../../src'
+import { killWindowsTree } from '../../../src/node/process/process-tree'
+
+test('program stopper: a shell has started a program: both end', async () => {
+  const program = 'console.log(1); setInterval(() => {}, 1000)'
+  const options = { shell: true, detached: HAS_PROCESS_GROUPS }
+  // The second command keeps sh from replacing itself by the program.
+  const shell = spawn(`"${process.execPath}" -e "${program}" && echo ended`, options)
+  await once(shell.stdout, 'data')
+  const killing = { killAfterMs: Number.POSITIVE_INFINITY, onKill() {} }
+  new ProgramStopper(shell, HAS_PROCESS_GROUPS, killing).stop('SIGTERM')
+  // The pipes close only when the program has ended, too.
+  const [code] = await once(shell, 'close')
+  expect(code).not.toBe(0)
+})
+
+testOnUnix('sh')('process tree: taskkill fails: the child is killed, with a warning', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'cassio-taskkill-'))
+  mkdirSync(join(root, 'System32'))
+  const taskkill = join(root, 'System32', 'taskkill.exe')
+  writeFileSync(taskkill, '#!/bin/sh\necho "$@" >> "$0.calls"\nexit 1\n', { mode: 0o755 })
+  process.env.SystemRoot = root
+  const warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  const child = spawn('cat')
+  killWindowsTree(child)
+  expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])
+  // Its pid may be another program's now.
+  killWindowsTree(child)
+  expect(readFileSync(`${taskkill}.calls`, 'utf8')).toBe(`/pid ${child.pid} /t /f\n`)
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('may still run'), expect.anything()]])
+  rmSync(root, { recursive: true })
+})

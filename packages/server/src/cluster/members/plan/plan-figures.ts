@@ -1,0 +1,215 @@
+import { type Holdings, minimumMovement } from '@cassiopeia/placement'
+import type {
+  ClusterMap,
+  MembersPlan,
+  PlannedDatacenter,
+  PlannedMember,
+  TargetPlacement,
+} from '@cassiopeia/protocol'
+import { GoalRows } from '../../topology/goal-rows'
+import type { PlanFacts } from './plan-input'
+import { holdingsOf } from './plan-tables'
+import {
+  datacentersOf,
+  factorIn,
+  firstPartitionOf,
+  type Replication,
+  replicationsOf,
+  sharingIn,
+  sitesOf,
+} from './replications'
+
+/** The rate at which even empty partitions move. */
+const REPLICAS_PER_SECOND = 400
+
+/** Numbers of partitions or of bytes, by seat. */
+interface Moves {
+  readonly held: number[]
+  readonly incoming: number[]
+  readonly outgoing: number[]
+  /** The part of `incoming` that comes from another datacentre. */
+  readonly remote: number[]
+}
+
+/**
+ * Estimates how much data a change will move, as if all partitions of a keyspace had the same size.
+ */
+export function planFigures(
+  map: ClusterMap,
+  target: TargetPlacement,
+  facts: PlanFacts,
+): MembersPlan {
+  const bytes = noMoves(map)
+  const counted = countKeyspaces(map, target)
+  const replicas = sum(counted.map(({ moves }) => sum(moves.incoming)))
+  const sizes = partitionSizes(map, counted, facts)
+  counted.forEach(({ moves }, at) => {
+    for (const figure of ['held', 'incoming', 'outgoing', 'remote'] as const) {
+      moves[figure].forEach((partitions, seat) => {
+        bytes[figure][seat]! += partitions * sizes[at]!
+      })
+    }
+  })
+  const members = plannedMembers(map, target, bytes, facts)
+  const most = Math.max(...members.map((member) => member.in))
+  const mostRemote = Math.max(...bytes.remote) / (facts.remoteBytesPerSecondMax ?? Infinity)
+  return {
+    members,
+    replicas,
+    leastReplicas: sum(counted.map(({ least }) => least)),
+    bytes: sum(members.map((member) => member.in)),
+    seconds: Math.ceil(
+      Math.max(most / facts.bytesPerSecondMax, mostRemote, replicas / REPLICAS_PER_SECOND),
+    ),
+    ...(target.scheme && { datacenters: plannedDatacenters(map, target, bytes) }),
+  }
+}
+
+interface Counted {
+  readonly keyspace: Replication
+  readonly moves: Moves
+  /** How many replicas would have to move at least. */
+  readonly least: number
+}
+
+/** Keyspaces at rest that have the same replicas before and after are counted only once. */
+function countKeyspaces(map: ClusterMap, target: TargetPlacement): Counted[] {
+  const goal = new GoalRows(target, map.seats)
+  const known = new Map<string, Omit<Counted, 'keyspace'>>()
+  const before = replicationsOf(map)
+  return replicationsOf(target).map((keyspace, at) => {
+    const kinds = [before[at]!, keyspace].map((each) => each.scheme ?? each.replicationFactor)
+    const kind = JSON.stringify(map.rows.size === 0 ? kinds : keyspace.id)
+    if (!known.has(kind)) {
+      const present = holdingsOf(map, [keyspace])
+      const moves = countMoves(map, present, goal, firstPartitionOf(keyspace, map.partitionBits))
+      const moved = sum(moves.incoming)
+      known.set(kind, {
+        moves,
+        least: moved && Math.min(moved, leastMoves(present, target, keyspace)),
+      })
+    }
+    return { keyspace, ...known.get(kind)! }
+  })
+}
+
+function plannedMembers(
+  map: ClusterMap,
+  target: TargetPlacement,
+  { held, incoming, outgoing }: Moves,
+  facts: PlanFacts,
+): PlannedMember[] {
+  const next = new Map(target.members.map((member) => [member.id, member]))
+  return map.members.map(({ id, address, datacenter }) => {
+    const seat = map.seats.indexOf(id)
+    const load = facts.load(id)
+    const now = load?.cellBytes ?? Math.round(held[seat]!)
+    const comes = Math.round(incoming[seat]!)
+    const goes = held[seat] === 0 ? 0 : Math.round((now * outgoing[seat]!) / held[seat]!)
+    const free = load?.freeBytes
+    return {
+      id,
+      address,
+      ...(target.scheme && { datacenter }),
+      now,
+      // biome-ignore lint/suspicious/noThenProperty: it is a number, not a method
+      then: now + comes - goes,
+      in: comes,
+      out: goes,
+      freeThen: free === undefined ? null : Math.max(0, free - comes + goes),
+      isMember: next.has(id) && next.get(id)!.phase !== 'draining',
+    }
+  })
+}
+
+function plannedDatacenters(
+  map: ClusterMap,
+  { scheme }: TargetPlacement,
+  { incoming, remote }: Moves,
+): PlannedDatacenter[] {
+  return datacentersOf(map.members).map((name) => {
+    const part = scheme!.find(({ datacenter }) => datacenter === name)
+    const members = map.members.filter(({ datacenter }) => datacenter === name)
+    const total = (bySeat: readonly number[]) =>
+      sum(members.map(({ id }) => Math.round(bySeat[map.seats.indexOf(id)]!)))
+    return {
+      datacenter: name,
+      factor: part?.factor ?? 0,
+      isHome: part?.isHome ?? false,
+      bytes: total(incoming),
+      remoteBytes: total(remote),
+    }
+  })
+}
+
+function noMoves({ seats }: ClusterMap): Moves {
+  const counts = () => seats.map(() => 0)
+  return { held: counts(), incoming: counts(), outgoing: counts(), remote: counts() }
+}
+
+/** Counts the partitions of one keyspace, which begin at `first`. */
+function countMoves(map: ClusterMap, present: Holdings, goal: GoalRows, first: number): Moves {
+  const moves = noMoves(map)
+  const sites = map.seats.map((id) => map.members.find((each) => each.id === id)?.datacenter)
+  for (let position = 0; position < 2 ** map.partitionBits; position += 1) {
+    const holders = replicasIn(present, position)
+    const wanted = goal.rowOf(first + position).holders
+    for (const seat of holders) {
+      moves.held[seat]! += 1
+      if (!wanted.includes(seat)) moves.outgoing[seat]! += 1
+    }
+    for (const seat of wanted) {
+      if (holders.includes(seat)) continue
+      moves.incoming[seat]! += 1
+      // The first copy in a datacentre is the source of its others.
+      if (!holders.some((each) => sites[each] === sites[seat])) moves.remote[seat]! += 1
+      holders.push(seat)
+    }
+  }
+  return moves
+}
+
+function leastMoves(present: Holdings, target: TargetPlacement, keyspace: Replication): number {
+  const { partitionBits } = present
+  return sum(
+    sitesOf(target).map((site) => {
+      const replicationFactor = factorIn(keyspace, site)
+      const sharing = sharingIn(target.members, site)
+      if (replicationFactor === 0 || sharing.length === 0) return 0
+      return minimumMovement(present, sharing, { replicationFactor, partitionBits })
+    }),
+  )
+}
+
+function replicasIn(holdings: Holdings, partition: number): number[] {
+  const replicas: number[] = []
+  for (let slot = 0; slot < holdings.replicationFactor; slot += 1) {
+    const index = holdings.replica(partition, slot)
+    if (index >= 0) replicas.push(index)
+  }
+  return replicas
+}
+
+/**
+ * The size of a partition of each keyspace. The members whose load is known give the total, which
+ * is divided in the proportion of the keyspaces' sizes.
+ */
+function partitionSizes(map: ClusterMap, counted: readonly Counted[], facts: PlanFacts): number[] {
+  const measured = counted.map(({ keyspace }) => facts.keyspaceBytes?.get(keyspace.id) ?? 0)
+  const weights = sum(measured) > 0 ? measured : counted.map(() => 1)
+  let bytes = 0
+  let weighed = 0
+  for (const { id } of map.members) {
+    const load = facts.load(id)
+    const seat = map.seats.indexOf(id)
+    const held = sum(counted.map(({ moves }, at) => moves.held[seat]! * weights[at]!))
+    if (load === undefined || held === 0) continue
+    bytes += load.cellBytes
+    weighed += held
+  }
+  return weights.map((weight) => (weighed === 0 ? 0 : (bytes * weight) / weighed))
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, each) => total + each, 0)
+}

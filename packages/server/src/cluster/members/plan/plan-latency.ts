@@ -1,0 +1,69 @@
+import {
+  type ClusterMap,
+  ConsistencyLevel,
+  type ReplicaRow,
+  replicaBits,
+  rowQuorum,
+  type SlowerLevel,
+  type TargetPlacement,
+} from '@cassiopeia/protocol'
+import { GoalRows } from '../../topology/goal-rows'
+import type { PlanFacts } from './plan-input'
+import { datacentersBySeat, datacentersOf, sharingIn } from './replications'
+
+const LEVELS = [
+  'LOCAL_ONE',
+  'LOCAL_QUORUM',
+  'ONE',
+  'TWO',
+  'THREE',
+  'QUORUM',
+  'EACH_QUORUM',
+  'ALL',
+] as const
+
+/** Without a scheme, rows differ in their datacentres. The mean of this many is used. */
+const SAMPLED_ROWS = 32
+/** A level is listed if its time grows by this factor, and by at least this much. */
+const SLOWER_BY = 1.25
+const SLOWER_MIN_MS = 2
+
+/**
+ * The levels of keyspace 0 that a change makes slower, for clients in each datacentre. A request
+ * takes as long as the round trip to the farthest replica that its quorum needs. Pure.
+ */
+export function slowerLevels(
+  map: ClusterMap,
+  target: TargetPlacement,
+  { roundTripMs }: Pick<PlanFacts, 'roundTripMs'>,
+): SlowerLevel[] {
+  if (roundTripMs === undefined) return []
+  const names = datacentersBySeat(map)
+  const samples = [map, target].map((each) => {
+    const goal = new GoalRows(each, map.seats)
+    return Array.from({ length: SAMPLED_ROWS }, (_, partition) => goal.rowOf(partition))
+  })
+  return datacentersOf(sharingIn(target.members, undefined)).flatMap((datacenter) => {
+    const sites = { own: datacenter, of: (seat: number) => names[seat]! }
+    const timeTo = (seat: number) => roundTripMs(datacenter, names[seat]!) ?? Number.NaN
+    return LEVELS.flatMap((level) => {
+      const timeOf = (row: ReplicaRow): number => {
+        const { holders } = row
+        const { present } = rowQuorum(row, holders, ConsistencyLevel[level], sites)
+        const isEnough = (ms: number) =>
+          present.isMet(replicaBits(holders, (seat) => timeTo(seat) <= ms))
+        return Math.min(...holders.map(timeTo).filter(isEnough))
+      }
+      const [nowMs, thenMs] = samples.map((rows) => mean(rows.map(timeOf))) as [number, number]
+      // The time is infinite if the level cannot be met, or a round trip is unknown.
+      const isSlower =
+        Number.isFinite(thenMs) && thenMs >= Math.max(nowMs * SLOWER_BY, nowMs + SLOWER_MIN_MS)
+      return isSlower ? [{ datacenter, level, nowMs, thenMs }] : []
+    })
+  })
+}
+
+/** Rounded to a tenth. */
+function mean(numbers: readonly number[]): number {
+  return Math.round((10 * numbers.reduce((sum, each) => sum + each, 0)) / numbers.length) / 10
+}

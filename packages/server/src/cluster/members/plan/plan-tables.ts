@@ -1,0 +1,160 @@
+import {
+  type FactorUse,
+  type Holdings,
+  nextSharedPlacement,
+  type PlacementTable,
+} from '@cassiopeia/placement'
+import type { ClusterMap, ClusterMember, TargetPlacement } from '@cassiopeia/protocol'
+import { GoalRows, placementTableOf } from '../../topology/goal-rows'
+import {
+  factorIn,
+  firstPartitionOf,
+  type Replication,
+  replicationsOf,
+  type Sharing,
+  type Site,
+  sharingIn,
+  sitesOf,
+} from './replications'
+
+export type Tables = Pick<TargetPlacement, 'placement' | 'tables'>
+
+export interface TableOptions {
+  /** From a new member's id to the id of the member whose partitions it takes over. */
+  readonly heirs?: ReadonlyMap<string, string>
+  /** An earlier target, whose tables are preferred wherever they fit the goal. */
+  readonly restored?: TargetPlacement
+}
+
+/**
+ * The placement tables for a goal, chosen so that the least data moves. Each datacentre has its own
+ * table, as wide as its largest factor. While its members stay the same, the holders of a factor
+ * that is in use already stay the same too. A table that does not change keeps its buffer. Pure.
+ *
+ * @param goal Each site in it must have a member with a share: see `refuseTooFew`.
+ */
+export function nextTables(map: ClusterMap, goal: Sharing, options: TableOptions = {}): Tables {
+  const { scheme } = goal
+  if (scheme === undefined) return { placement: nextTable(map, goal, undefined, options) }
+  const tables = sitesOf(goal).map((site) => ({
+    datacenter: site!,
+    placement: nextTable(map, goal, site, options),
+  }))
+  const home = scheme.find(({ isHome }) => isHome)!.datacenter
+  return { placement: tables.find(({ datacenter }) => datacenter === home)!.placement, tables }
+}
+
+function nextTable(map: ClusterMap, goal: Sharing, site: Site, options: TableOptions): Buffer {
+  const { heirs = new Map<string, string>(), restored } = options
+  const sharing = sharingIn(goal.members, site)
+  const source = [restored, map].find((target) => target && isTableFor(target, site, sharing))
+  const bytes = source && tableIn(source, site)!
+  const table = bytes && placementTableOf(bytes)
+  const keptFactors = source === undefined ? [] : factorsIn(source, site)
+  const staying = new Set([...sharing.map(({ id }) => id), ...heirs.values()])
+  const uses = factorsIn(goal, site).map((factor): FactorUse => {
+    if (keptFactors.includes(factor)) return { factor, kept: table!.firstSlots(factor) }
+    const keyspaces = keyspacesToFollow(map, goal, site, factor)
+    if (keyspaces.length === 0 && table) return { factor, before: table.firstSlots(factor) }
+    return { factor, before: holdingsOf(map, keyspaces, { staying, heirs }) }
+  })
+  const next = nextSharedPlacement(uses, sharing, map.partitionBits)
+  return table?.equals(next) ? bytes! : Buffer.from(next.toBytes())
+}
+
+/**
+ * The existing keyspaces whose replicas should stay where they are when a factor is placed anew:
+ * one that has the factor already, or else all that will fit into it.
+ */
+function keyspacesToFollow(
+  map: ClusterMap,
+  goal: Sharing,
+  site: Site,
+  factor: number,
+): Replication[] {
+  const wanted = new Map(replicationsOf(goal).map((each) => [each.id, factorIn(each, site)]))
+  const fitting = replicationsOf(map).filter(({ id }) => (wanted.get(id) || Infinity) <= factor)
+  const exact = fitting.filter(({ id }) => wanted.get(id) === factor)
+  const same = exact.find((each) => factorIn(each, site) === factor)
+  if (same !== undefined) return [same]
+  return exact.length === 0 ? [] : fitting
+}
+
+function factorsIn(target: Sharing, site: Site): number[] {
+  const factors = replicationsOf(target).map((each) => factorIn(each, site))
+  return [...new Set(factors)].filter((factor) => factor > 0)
+}
+
+/** The encoded table of a site. Without schemes, one table serves all. */
+export function tableIn(target: TargetPlacement, site: Site): Buffer | undefined {
+  if (target.tables === undefined) return target.placement
+  return target.tables.find(({ datacenter }) => datacenter === site)?.placement
+}
+
+/** Whether a target's table was made for exactly these members, with their weights and racks. */
+function isTableFor(
+  target: TargetPlacement,
+  site: Site,
+  sharing: readonly ClusterMember[],
+): boolean {
+  const bytes = tableIn(target, site)
+  if (bytes === undefined) return false
+  const { memberIds } = placementTableOf(bytes)
+  const known = new Map(target.members.map((member) => [member.id, member]))
+  const isSame = ({ id, weight, rack }: ClusterMember) =>
+    memberIds.includes(id) && known.get(id)?.weight === weight && known.get(id)?.rack === rack
+  return memberIds.length === sharing.length && sharing.every(isSame)
+}
+
+/** The ids of the nodes that the tables of a target name. */
+export function placedIds(target: Tables): string[] {
+  const tables: PlacementTable[] = (target.tables ?? [target]).map(({ placement }) =>
+    placementTableOf(placement),
+  )
+  return tables.flatMap(({ memberIds }) => memberIds)
+}
+
+interface HoldingsOptions extends Pick<TableOptions, 'heirs'> {
+  /**
+   * If a partition is being copied to one of these members, that member counts as its holder, and
+   * the leaving one does not.
+   */
+  readonly staying?: ReadonlySet<string>
+}
+
+/**
+ * The members that hold each partition in any of these keyspaces, also during a change. Members are
+ * numbered by their seats. An heir counts as the holder of the partitions that it takes over.
+ */
+export function holdingsOf(
+  map: ClusterMap,
+  keyspaces: readonly Replication[],
+  options: HoldingsOptions = {},
+): Holdings {
+  const { staying, heirs = new Map<string, string>() } = options
+  const placed = new GoalRows(map, map.seats)
+  const holdersOf = (partition: number): readonly number[] => {
+    const { holders, move } = map.rows.get(partition) ?? placed.rowOf(partition)
+    if (move === undefined || !staying?.has(map.seats[move.joiner]!)) return holders
+    return [...holders.filter((seat) => seat !== move.leaver), move.joiner]
+  }
+  const firsts = keyspaces.map((keyspace) => firstPartitionOf(keyspace, map.partitionBits))
+  const rows = Array.from({ length: 2 ** map.partitionBits }, (_, position) =>
+    firsts.length === 1
+      ? holdersOf(firsts[0]! + position)
+      : [...new Set(firsts.flatMap((first) => holdersOf(first + position)))],
+  )
+  const memberIds = [...map.seats]
+  for (const [heir, old] of heirs) {
+    memberIds[map.seats.indexOf(old)] = heir
+    memberIds[map.seats.indexOf(heir)] = old
+  }
+  const settledSeats = new Set(placedIds(map.before ?? map).map((id) => map.seats.indexOf(id)))
+  return {
+    partitionBits: map.partitionBits,
+    replicationFactor: rows.reduce((most, { length }) => Math.max(most, length), 1),
+    memberIds,
+    newcomers: new Set(memberIds.filter((_, seat) => !settledSeats.has(seat))),
+    replica: (partition, slot) => rows[partition]![slot] ?? -1,
+  }
+}

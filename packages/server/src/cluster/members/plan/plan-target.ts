@@ -1,0 +1,65 @@
+import {
+  type ClusterMap,
+  isSameScheme,
+  type MapChange,
+  type TargetPlacement,
+} from '@cassiopeia/protocol'
+import { hasSameTables } from '../../topology/goal-rows'
+import { acceptLossCommand, describePastLosses } from './losses'
+import { refuse } from './plan-input'
+import { namesFormerMembers } from './plan-members'
+import { refuseTooFew } from './plan-refusals'
+import { nextTables, type TableOptions } from './plan-tables'
+import type { Sharing } from './replications'
+
+/** The fields of a map that say where its data should be. */
+export function targetOf(map: TargetPlacement): TargetPlacement {
+  const { members, replicationFactor, placement, scheme, tables, keyspaces } = map
+  return {
+    members,
+    replicationFactor,
+    placement,
+    ...(scheme && { scheme }),
+    ...(tables && { tables }),
+    ...(keyspaces && { keyspaces }),
+  }
+}
+
+/**
+ * The map's target with other members, factors, schemes or keyspaces, and the tables for them.
+ * @throws CassioError CASSIO_REFUSED if there are too few nodes for a factor.
+ */
+export function nextTarget(
+  map: ClusterMap,
+  changes: Partial<Sharing>,
+  options: TableOptions = {},
+): TargetPlacement {
+  const goal = { ...targetOf(map), ...changes }
+  refuseTooFew(goal, options.restored === undefined ? [map] : [map, options.restored])
+  return { ...goal, ...nextTables(map, goal, options) }
+}
+
+/**
+ * The fields of a change of the map that lead to `nextTarget`.
+ * @throws CassioError as `nextTarget` does; also while a loss after `--recover` is not accepted,
+ * because new tables would let the cluster continue without the lost replicas.
+ */
+export function targetChange(map: ClusterMap, changes: Partial<Sharing>): Omit<MapChange, 'epoch'> {
+  if (namesFormerMembers(map) && describePastLosses(map) !== undefined) {
+    throw refuse(`lost nodes were removed, so first type: ${acceptLossCommand(map)}`)
+  }
+  return changeTo(map, nextTarget(map, changes))
+}
+
+/** The fields in which a target differs from the map. Lists are compared by identity. */
+export function changeTo(map: ClusterMap, target: TargetPlacement): Omit<MapChange, 'epoch'> {
+  const { members, replicationFactor, placement, scheme, tables, keyspaces } = target
+  return {
+    ...(members !== map.members && { members }),
+    ...(!placement.equals(map.placement) && { placement }),
+    ...(replicationFactor !== map.replicationFactor && { replicationFactor }),
+    ...(scheme && !isSameScheme(scheme, map.scheme) && { scheme }),
+    ...(tables && !hasSameTables(target, { ...map, placement }) && { tables }),
+    ...(keyspaces && keyspaces !== map.keyspaces && { keyspaces }),
+  }
+}

@@ -1,0 +1,165 @@
+import type {
+  ClusterMap,
+  ClusterMember,
+  Keyspace,
+  MapChange,
+  MembersPlan,
+  MembersRequest,
+  TargetPlacement,
+} from '@cassiopeia/protocol'
+import { hasSameTables, isSameBlockGoal } from '../../topology/goal-rows'
+import { endHoldsAfterLoss } from '../backups/tombstone-holds'
+import { describeLosses, lossesOf } from './losses'
+import { withRecords, withReplicasBack } from './lost-replicas'
+import { planFigures } from './plan-figures'
+import { type PlanFacts, parseRequest, refuse } from './plan-input'
+import { slowerLevels } from './plan-latency'
+import { namesFormerMembers, plannedMembers } from './plan-members'
+import { keyspaceNotes } from './plan-notes'
+import {
+  describeSilence,
+  refuseFullDisks,
+  refuseIdleNodes,
+  refuseLoss,
+  refuseTooFew,
+} from './plan-refusals'
+import { holdingDatacenters, plannedReplicas, type Replicas, schemeIn } from './plan-schemes'
+import { nextTables } from './plan-tables'
+import { changeTo, nextTarget, targetOf } from './plan-target'
+import { replicasOf, replicationsOf, type Sharing, sitesOf } from './replications'
+
+const PERMANENT =
+  'the datacenters and racks of all nodes become permanent: correct wrong ones first, with --place'
+
+export interface PlannedChange {
+  readonly change: MapChange
+  readonly plan: MembersPlan
+}
+
+/**
+ * The change of the cluster map that begins a requested change of members, and an estimate of what
+ * it will move. It contains only the new target: `Rebalancer` moves the rows afterwards.
+ *
+ * 1. `plannedMembers` applies the request to the members.
+ * 2. `plannedReplicas` applies it to the factors and schemes of the keyspaces, and
+ *    `withReplicasBack` restores those in a lost datacentre that returns.
+ * 3. `nextTables` places the partitions, separately in each datacentre.
+ * 4. `planFigures` and `slowerLevels` estimate the cost.
+ *
+ * @param requested May come unchecked from a client.
+ * @throws CassioError CASSIO_REFUSED when the change is impossible; the message says why, and what
+ * to do instead. CASSIO_INVALID when `requested` is malformed.
+ */
+export function planChange(
+  map: ClusterMap,
+  requested: MembersRequest,
+  facts: PlanFacts,
+): PlannedChange {
+  const { members, dead, heirs } = plannedMembers(map, parseRequest(requested), facts)
+  const asked = { ...targetOf(map), members, ...plannedReplicas(map, requested) }
+  if (isSameSharing(asked, map) && !namesFormerMembers(map)) throw refuse('nothing would change')
+  // A returning datacentre needs a factor for keyspace 0, whatever the other keyspaces get back.
+  refuseIdleNodes(map, asked, requested)
+  const goal = withReplicasBack(map, asked)
+  refuseTooFew(goal, [map])
+  const losses = lossesOf(map, { dead, isLive: (seat) => facts.isLive(seat) })
+  const silences = (requested.lost ?? []).map((name) => describeSilence(name, facts))
+  if (requested.acceptLoss !== true) refuseLoss(map, losses, silences)
+  const target = { ...goal, ...nextTables(map, goal, { heirs }) }
+  const plan = planFigures(map, target, facts)
+  refuseFullDisks(plan, map.before && planFigures(map, map, facts), facts)
+  const lost = describeLosses(map, losses)
+  const slower = slowerLevels(map, target, facts)
+  const isFirstScheme = map.scheme === undefined && goal.scheme !== undefined
+  const notes = [
+    ...silences,
+    ...(isFirstScheme ? [PERMANENT] : []),
+    ...keyspaceNotes(map, goal, losses),
+  ]
+  return {
+    change: {
+      epoch: map.epoch,
+      ...changeTo(map, target),
+      ...(map.before === undefined ? { before: targetOf(map) } : {}),
+      ...(lost === undefined ? {} : endHoldsAfterLoss(map)),
+    },
+    plan: {
+      ...plan,
+      ...(lost !== undefined && { lost }),
+      ...(slower.length > 0 && { slower }),
+      ...(notes.length > 0 && { notes }),
+    },
+  }
+}
+
+/**
+ * The change that restores the target from before the current change. Members that were removed
+ * meanwhile stay out, because their ids are banned. Nodes that have joined since stay members
+ * without data, and keyspaces that were created since stay as they are.
+ *
+ * @param isRepeat The client may have sent this request before.
+ * @returns undefined for a repeated request that has been carried out.
+ * @throws CassioError CASSIO_REFUSED when no change is under way, or it is being cancelled already.
+ */
+export function cancelChange(map: ClusterMap): MapChange
+export function cancelChange(map: ClusterMap, isRepeat: boolean): MapChange | undefined
+export function cancelChange(map: ClusterMap, isRepeat = false): MapChange | undefined {
+  const { before } = map
+  if (before === undefined) throw refuse('there is no change to cancel')
+  const members = map.members.map((member) => asBefore(map, member, before))
+  const goal = { members, ...replicasBefore(map, before) }
+  const gone = sitesOf(goal).find((site) => site && !members.some((m) => m.datacenter === site))
+  if (gone !== undefined) {
+    throw refuse(`the nodes of ${gone} have left, so the change cannot be undone: add new ones`)
+  }
+  const target = nextTarget(map, goal, { restored: before })
+  const isBack = hasSameTables(target, map) && isSameSharing(target, map)
+  if (isBack && isRepeat) return undefined
+  if (isBack) throw refuse('the change is being cancelled already')
+  const { replicationFactor, placement } = target
+  const whole = { replicationFactor, placement, before: target }
+  return { epoch: map.epoch, ...changeTo(map, target), ...whole }
+}
+
+/** The former factors and schemes. A cluster that has got its first scheme keeps one. */
+function replicasBefore(map: ClusterMap, before: TargetPlacement): Replicas {
+  const holding = holdingDatacenters(
+    map.members.filter(({ id }) => before.members.some((m) => m.id === id && m.phase !== 'joined')),
+  )
+  const isFirstScheme = before.scheme === undefined && map.scheme !== undefined
+  if (isFirstScheme && holding.length !== 1) {
+    throw refuse('the first --rf by datacenter cannot be undone: give other factors with --rf')
+  }
+  const [first, ...others] = replicationsOf(before).map((former) => {
+    const { id, replicationFactor } = former
+    const scheme = isFirstScheme ? schemeIn(holding[0]!, former) : former.scheme
+    return { id, replicas: scheme === undefined ? { replicationFactor } : replicasOf(scheme) }
+  })
+  const keyspaces = map.keyspaces?.map((each): Keyspace => {
+    const former = before.keyspaces?.find(({ id }) => id === each.id) ?? each
+    const replicas = others.find(({ id }) => id === each.id)?.replicas
+    return withRecords({ ...each, ...replicas }, former.lostReplicas)
+  })
+  return { ...first!.replicas, ...(keyspaces && { keyspaces }) }
+}
+
+function asBefore(map: ClusterMap, member: ClusterMember, before: TargetPlacement): ClusterMember {
+  const known = before.members.find(({ id }) => id === member.id)
+  const { phase: _, ...rest } = member
+  if (known === undefined) return { ...rest, phase: 'joined' }
+  const { weight, phase, datacenter, rack } = known
+  // With a scheme, the names are permanent.
+  const names = map.scheme === undefined ? { datacenter, rack } : {}
+  return { ...rest, ...names, weight, ...(phase === undefined ? {} : { phase }) }
+}
+
+/** @param b Has the same keyspaces as `a`. */
+function isSameSharing(a: Sharing, b: Sharing): boolean {
+  const fields = ['id', 'phase', 'weight', 'datacenter', 'rack'] as const
+  const others = replicationsOf(b)
+  return (
+    replicationsOf(a).every((keyspace, at) => isSameBlockGoal(keyspace, others[at])) &&
+    a.members.length === b.members.length &&
+    a.members.every((member, at) => fields.every((name) => member[name] === b.members[at]![name]))
+  )
+}

@@ -1,0 +1,166 @@
+import { type ClusterMap, invariant, type ReplicaRow } from '@cassiopeia/protocol'
+import { sitesOf } from '../../topology/cluster-view'
+import { GoalRows, isSameGoal } from '../../topology/goal-rows'
+import { differenceOf, isLost, type RowDifference, withoutDatacenter } from './row-moves'
+import type { SchemeRow, SchemeSteps, SeatFacts } from './scheme-steps'
+
+/** A row that does not match the placement. */
+export interface MisplacedRow extends RowDifference {
+  readonly goal: ReplicaRow
+  /** Set if the row has a scheme. */
+  readonly steps?: SchemeSteps
+  /** Set if too many holders were removed for a move. */
+  readonly isLost?: boolean
+  /** Set if the row can change without a move. */
+  readonly corrected?: ReplicaRow | undefined
+}
+
+/** The way by which a row gives up a damaged replica that is alone in its group. */
+export interface Detour {
+  readonly seat: number
+  /** The last version of the row before the detour. */
+  readonly version: number
+}
+
+/** The rows of a cluster map that do not match its placement, updated from one map to the next. */
+export class MisplacedRows {
+  /** By partition: rows with a move under way. */
+  readonly moving = new Map<number, MisplacedRow>()
+  /** Rows that need a move and have none yet. */
+  readonly waiting = new Map<number, MisplacedRow>()
+  /**
+   * Rows that can be corrected without a move: they match the placement already, or have lost too
+   * many holders for a move. Some are moving.
+   */
+  readonly mending = new Map<number, MisplacedRow>()
+  /**
+   * By partition. From the row's next change on, and until the damaged replica has left, the row's
+   * goal lacks that replica's datacenter.
+   */
+  readonly detours = new Map<number, Detour>()
+  /** Rises whenever all differences are computed anew. */
+  goalsSeen = 0
+  /** By seat: the number of these rows that the node holds or joins. */
+  private uses: number[] = []
+  private map: ClusterMap | undefined
+  private goal: GoalRows | undefined
+  private changed: number[] = []
+  private seats: SeatFacts = { siteOf: () => '', isMember: () => false }
+
+  follow(map: ClusterMap): void {
+    const { map: last } = this
+    if (last === map) return
+    this.map = map
+    if (last === undefined || this.goal === undefined || !isFollowable(last, map)) {
+      this.begin(map)
+      return
+    }
+    const { epoch } = last
+    const { versions } = map
+    for (let partition = 0; partition < versions.length; partition += 1) {
+      if (versions[partition]! > epoch) this.renew(map, this.goal, partition)
+    }
+  }
+
+  /** Gives all rows the goal of the placement again. */
+  forgetDetours(): void {
+    if (this.detours.size > 0) this.map = undefined
+    this.detours.clear()
+  }
+
+  /** Whether the node holds a partition, or will by the placement. */
+  isInUse(seat: number): boolean {
+    return this.uses[seat]! > 0 || this.goal!.memberIds.includes(this.map!.seats[seat]!)
+  }
+
+  /** Partitions whose differences have changed since the last call. */
+  takeChanged(): readonly number[] {
+    const { changed } = this
+    this.changed = []
+    return changed
+  }
+
+  private begin(map: ClusterMap): void {
+    this.goalsSeen += 1
+    this.changed = []
+    this.goal = new GoalRows(map, map.seats)
+    this.moving.clear()
+    this.waiting.clear()
+    this.mending.clear()
+    this.uses = map.seats.map(() => 0)
+    const members = new Set(map.members.map(({ id }) => id))
+    const isMember = map.seats.map((id) => members.has(id))
+    const sites = sitesOf(map)
+    this.seats = { siteOf: (seat) => sites.of(seat)!, isMember: (seat) => isMember[seat]! }
+    for (const partition of this.detours.keys()) {
+      if (!map.rows.has(partition)) this.detours.delete(partition)
+    }
+    for (const partition of map.rows.keys()) this.renew(map, this.goal, partition)
+  }
+
+  private renew(map: ClusterMap, goal: GoalRows, partition: number): void {
+    const { moving, waiting, mending } = this
+    const old = moving.get(partition) ?? waiting.get(partition) ?? mending.get(partition)
+    if (old !== undefined) this.count(old, -1)
+    for (const rows of [moving, waiting, mending]) rows.delete(partition)
+    const row = map.rows.get(partition)
+    const damaged = this.detours.get(partition)?.seat ?? -1
+    const isDetour = row?.holders.includes(damaged) === true && this.seats.isMember(damaged)
+    if (!isDetour) this.detours.delete(partition)
+    if (row === undefined) return
+    const { siteOf } = this.seats
+    const placed = goal.rowOf(partition)
+    const wanted = isDetour ? withoutDatacenter(placed, siteOf(damaged), siteOf) : placed
+    const difference = this.compare(row, wanted)
+    this.count(difference, 1)
+    const isResting = row.move === undefined
+    const isMending = difference.isLost === true || difference.corrected !== undefined
+    if (isMending) mending.set(partition, difference)
+    if (!isResting) moving.set(partition, difference)
+    else if (!isMending) waiting.set(partition, difference)
+    this.changed.push(partition)
+  }
+
+  private compare(row: ReplicaRow, goal: ReplicaRow): MisplacedRow {
+    const { seats } = this
+    const difference = { ...differenceOf(row, goal.holders), goal }
+    if (row.scheme !== undefined) {
+      invariant(goal.scheme !== undefined, 'a cluster with schemes keeps them')
+      const steps = new (loadSchemeSteps().SchemeSteps)(row as SchemeRow, goal as SchemeRow, seats)
+      return { ...difference, steps, isLost: steps.hasNoHeir, corrected: steps.corrected() }
+    }
+    if (isLost(row, (seat) => !seats.isMember(seat))) return { ...difference, isLost: true }
+    if (goal.scheme !== undefined) {
+      return { ...difference, corrected: loadSchemeSteps().withScheme(row, seats.siteOf) }
+    }
+    const { missing, surplus } = difference
+    if (row.move !== undefined || missing.length + surplus.length > 0) return difference
+    // The holders are right, and only the factor changes: there are fewer nodes than either factor
+    // asks for.
+    return { ...difference, corrected: { holders: row.holders, factor: goal.factor } }
+  }
+
+  private count({ row: { holders, move } }: RowDifference, by: number): void {
+    for (const seat of holders) {
+      this.uses[seat]! += by
+      invariant(this.uses[seat]! >= 0, 'a node gives up no more rows than it holds')
+    }
+    if (move !== undefined && move.joiner >= 0) this.uses[move.joiner]! += by
+  }
+}
+
+/** Whether the versions of the rows show everything that has changed since the last map. */
+function isFollowable(last: ClusterMap, map: ClusterMap): boolean {
+  return (
+    last.clusterId === map.clusterId &&
+    last.epoch <= map.epoch &&
+    last.seats.length === map.seats.length &&
+    last.removed.length === map.removed.length &&
+    isSameGoal(last, map)
+  )
+}
+
+/** Loads the code for datacenters, which most clusters never need. */
+export function loadSchemeSteps(): typeof import('./scheme-steps') {
+  return require('./scheme-steps')
+}

@@ -1,0 +1,76 @@
+import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
+import { sitesOf } from '../../topology/cluster-view'
+import { Handover } from './handover'
+import type { Racks } from './rack-spread'
+import type { SiteOf } from './row-moves'
+
+export interface RebalancerFacts {
+  /** Whether the node with this seat answers. */
+  isLive(seat: number): boolean
+  /** How long the node has been silent; 0 if it answers. */
+  silentMs(seat: number): number
+  /**
+   * Whether the node is still a voter. A voter stays a member until another node has replaced it.
+   * Default: no node is one.
+   */
+  isVoter?(seat: number): boolean
+}
+
+/**
+ * A snapshot of the members' liveness and racks for one decision of the `Rebalancer`. It detects no
+ * failures itself: `gossip/` does.
+ */
+export class NodeLiveness {
+  /**
+   * By seat: for how many milliseconds the node has been silent. 0: it answers. Infinity: it is no
+   * longer a member.
+   */
+  readonly silences: readonly number[]
+  /** By seat: whether the node is being drained. */
+  readonly isDraining: readonly boolean[]
+  readonly racks: Racks
+  readonly siteOf: SiteOf
+
+  constructor(map: ClusterMap, facts: RebalancerFacts) {
+    const { members, seats } = map
+    this.siteOf = sitesOf(map).of
+    const phases = new Map(members.map(({ id, phase }) => [id, phase]))
+    this.silences = seats.map((id, seat) => {
+      if (!phases.has(id)) return Number.POSITIVE_INFINITY
+      return facts.isLive(seat) ? 0 : Math.max(1, facts.silentMs(seat))
+    })
+    this.isDraining = seats.map((id) => phases.get(id) === 'draining')
+    const racks = new Map(members.map(({ id, rack }) => [id, rack]))
+    this.racks = seats.map((id) => racks.get(id))
+  }
+
+  isLive(seat: number): boolean {
+    return this.silences[seat] === 0
+  }
+
+  isMember(seat: number): boolean {
+    return this.silences[seat] !== Number.POSITIVE_INFINITY
+  }
+
+  /**
+   * How long the row's move has been blocked because too few replicas answer; 0 if it can continue.
+   */
+  stalledMs(row: ReplicaRow): number {
+    const { joiner } = row.move!
+    const handover = new Handover(row, this.siteOf, (seat) => this.isMember(seat))
+    const { replicas } = handover
+    const sources = replicaBits(replicas, (seat) => seat !== joiner)
+    const canContinue = (live: number) =>
+      (live & sources) !== 0 && handover.isEnough(live) && handover.isServed(live)
+    return Math.max(joiner < 0 ? 0 : this.silences[joiner]!, this.silenceOf(replicas, canContinue))
+  }
+
+  /** The milliseconds since enough replicas were last live; 0 if they are now. */
+  private silenceOf(replicas: readonly number[], isEnough: (live: number) => boolean): number {
+    const liveSince = (silenceMs: number) =>
+      replicaBits(replicas, (seat) => this.silences[seat]! <= silenceMs)
+    if (isEnough(liveSince(0))) return 0
+    const silences = replicas.map((seat) => this.silences[seat]!).sort((a, b) => a - b)
+    return silences.find((silenceMs) => isEnough(liveSince(silenceMs))) ?? Number.POSITIVE_INFINITY
+  }
+}

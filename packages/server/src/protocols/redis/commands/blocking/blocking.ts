@@ -1,0 +1,379 @@
+import { sleep } from '@cassiopeia/env'
+import {
+  type ConsistencyCode,
+  ConsistencyLevel,
+  isLocalLevel,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
+import { INPUT_FREE_BYTES } from '../../../../base/transport/input-budget'
+import {
+  despiteQuota,
+  type FoundValue,
+  type KeyOperation,
+} from '../../../../services/keys/key-operation'
+import { argument, KEY, many } from '../../arguments/command-arguments'
+import { parseScore } from '../../arguments/data-arguments'
+import type { CommandSpec } from '../../command'
+import { typeOf } from '../../key-command'
+import { countedKeys, type MultiKeyOperation } from '../../multi-key-command'
+import { refusal } from '../../protocol/refusals'
+import { Encoded, encodeReply, NO_ARRAY, type Reply } from '../../protocol/reply'
+import type { RespSession } from '../../resp-session'
+import { MOVE_ARGUMENTS, moving as moveBetween, parseSide, TWO_KEYS } from '../lists/list-moves'
+import { multiPopArguments } from './multi-pops'
+import {
+  FIRST_ELEMENT,
+  HIGHEST_SCORE,
+  LAST_ELEMENT,
+  LOWEST_SCORE,
+  type PopOperation,
+  type PopRequest,
+  parsePopRequest,
+  popFirst,
+} from './pop-operations'
+
+/** The names of the types for the TYPE command. */
+const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
+const TIMEOUT = argument('timeout', 'double')
+/** How often a waiting command reads again, to find changes made through other nodes. */
+const POLL_EVERY_MS = 50
+/** One read in this many goes to a quorum. The others only ask the nearest replica. */
+const QUORUM_POLL_EVERY = 8
+/** A key that a command waits for takes this much memory besides its name, which is kept twice. */
+const KEY_BYTES = 512
+const TIMEOUT_MS_MAX = 2 ** 47
+/** Long enough for a TCP reset to come back from a client that has closed its connection. */
+const RESET_WAIT_MS = 50
+
+/**
+ * Commands that wait until there is something to take.
+ *
+ * As in Redis, a client that closes its connection, or only its sending side, has stopped waiting,
+ * and its command must not take anything any more. This is checked last when the change is applied
+ * to the value. If the client disconnects while replicas commit that change, the element was never
+ * sent, and is put back. An element can only be lost if the client disconnects while the answer is
+ * on its way, or if the node stops before it has put the element back.
+ *
+ * The first read does not count as waiting: a client may send its requests, close its sending side
+ * and then read the answers. Whether it has closed the whole connection is only known when
+ * something is sent to it: see `beginAnswer`.
+ */
+export const BLOCKING_COMMANDS: readonly CommandSpec[] = [
+  popping(
+    'blpop',
+    '2.0.0',
+    'list',
+    'Removes and returns the first element of a list. Waits until there is one.',
+    FIRST_ELEMENT,
+  ),
+  popping(
+    'brpop',
+    '2.0.0',
+    'list',
+    'Removes and returns the last element of a list. Waits until there is one.',
+    LAST_ELEMENT,
+  ),
+  popping(
+    'bzpopmin',
+    '5.0.0',
+    'sorted-set',
+    'Removes and returns the member with the lowest score. Waits until there is one.',
+    LOWEST_SCORE,
+  ),
+  popping(
+    'bzpopmax',
+    '5.0.0',
+    'sorted-set',
+    'Removes and returns the member with the highest score. Waits until there is one.',
+    HIGHEST_SCORE,
+  ),
+  multiPopping('blmpop', 'list', 'Like LMPOP, but waits until there is an element.', [
+    'LEFT',
+    'RIGHT',
+  ]),
+  multiPopping('bzmpop', 'sorted-set', 'Like ZMPOP, but waits until there is a member.', [
+    'MIN',
+    'MAX',
+  ]),
+  moving('blmove', 6, '6.2.0', 'Like LMOVE, but waits until there is an element.', MOVE_ARGUMENTS),
+  moving('brpoplpush', 4, '2.2.0', 'Like RPOPLPUSH, but waits until there is an element.', [
+    ...MOVE_ARGUMENTS.slice(0, 2),
+    TIMEOUT,
+  ]),
+]
+
+function popping(
+  name: string,
+  since: string,
+  group: 'list' | 'sorted-set',
+  summary: string,
+  pop: PopOperation,
+): CommandSpec {
+  return {
+    name,
+    arity: -3,
+    flags: ['write', 'noscript', 'blocking', ...(group === 'list' ? [] : ['fast'])],
+    keys: { first: 1, last: -2, step: 1 },
+    alone: true,
+    group,
+    since,
+    arguments: [many(KEY), TIMEOUT],
+    summary,
+    ...taking(group, (args) => ({ keys: args.slice(0, -1), pop, timeout: args.at(-1)! })),
+  }
+}
+
+/** The blocking form of LMPOP or ZMPOP. */
+function multiPopping(
+  name: string,
+  group: 'list' | 'sorted-set',
+  summary: string,
+  sides: readonly string[],
+): CommandSpec {
+  const read = ([timeout, ...rest]: readonly Buffer[]) => {
+    return { ...parsePopRequest(group, rest), timeout: timeout! }
+  }
+  return {
+    name,
+    arity: -5,
+    flags: ['write', 'blocking', 'movablekeys'],
+    keysIn: (args) => countedKeys(args, 1),
+    alone: true,
+    group,
+    since: '7.0.0',
+    arguments: [TIMEOUT, ...multiPopArguments(sides)],
+    summary,
+    ...taking(group, read),
+  }
+}
+
+/** The implementation of commands that take something from the first key that is not empty. */
+function taking(
+  group: 'list' | 'sorted-set',
+  read: (args: readonly Buffer[]) => PopRequest & { readonly timeout: Buffer },
+): Pick<CommandSpec, 'multiKey' | 'run'> {
+  return {
+    multiKey: (_session, args) => {
+      const request = read(args)
+      parseTimeoutMs(request.timeout)
+      return popFirst(request)
+    },
+    run: (session, args) => {
+      const { keys, pop, timeout } = read(args)
+      return waitFor(session, group, keys, timeout, (key, isGone) =>
+        takeFrom(session, key, pop, isGone),
+      )
+    },
+  }
+}
+
+function moving(
+  name: string,
+  arity: number,
+  since: string,
+  summary: string,
+  args: NonNullable<CommandSpec['arguments']>,
+): CommandSpec {
+  return {
+    name,
+    arity,
+    flags: ['write', 'denyoom', 'noscript', 'blocking'],
+    keys: TWO_KEYS,
+    alone: true,
+    group: 'list',
+    since,
+    arguments: args,
+    summary,
+    multiKey: (_session, given) => {
+      parseTimeoutMs(given.at(-1)!)
+      return moveOf(given)
+    },
+    run: (session, given) => {
+      const move = moveOf(given)
+      const keys = given.slice(0, 2)
+      return waitFor(session, 'list', keys.slice(0, 1), given.at(-1)!, async (_key, isGone) => {
+        // If the client disconnects during the move, nothing is lost: the element is in the other
+        // list.
+        const moveUnlessGone: MultiKeyOperation = (at) => (isGone() ? null : move(at))
+        const { gateway, level } = session
+        return (await gateway.keyService.transact(moveUnlessGone, keys, { level })) ?? undefined
+      })
+    },
+  }
+}
+
+/** Parses the arguments of BLMOVE, which names two sides, or BRPOPLPUSH. */
+function moveOf(args: readonly Buffer[]): MultiKeyOperation {
+  const [source, destination, ...sides] = args.slice(0, -1)
+  const [from = 'right', to = 'left'] = sides.map(parseSide)
+  return moveBetween(source!, destination!, from, to)
+}
+
+/**
+ * Takes something from one key.
+ * @returns the key and what was taken; undefined if there was nothing, or if the client has
+ *   disconnected.
+ */
+async function takeFrom(
+  session: RespSession,
+  key: Buffer,
+  { take, putBack }: PopOperation,
+  isGone: () => boolean,
+): Promise<Reply> {
+  const { keyService, waiters, repeatedLines } = session.gateway
+  const operation = take()
+  let expiryMs = 0
+  const takeUnlessGone: KeyOperation<Reply> = (found) => {
+    expiryMs = found?.expiryMs ?? 0
+    return isGone() ? { reply: null } : operation(found)
+  }
+  const { level } = session
+  const taken = (await keyService.update(key, takeUnlessGone, { level })) as readonly Reply[] | null
+  if (taken === null) return undefined
+  if (!isGone()) {
+    const answer = [withoutKeyspace(key), ...taken]
+    if (!session.isInputEnded || session.isExecuting) return answer
+    const rest = await beginAnswer(session, answer)
+    if (rest !== undefined) return rest
+  }
+  const restore = putBack(taken)
+  const restoreWithExpiry: KeyOperation<Reply> = (found) => {
+    const effect = restore(found)
+    // The key was deleted with its last element, and so was its expiry time.
+    if (found !== undefined || !effect.next) return effect
+    return { ...effect, next: { ...effect.next, expiryMs } }
+  }
+  try {
+    await keyService.update(key, despiteQuota(restoreWithExpiry), { level })
+    waiters.wake(key)
+  } catch (error) {
+    const event = 'an element may be lost: its client has gone, and it could not be put back'
+    repeatedLines.warn(event, { key: key.toString(), error })
+  }
+  return undefined
+}
+
+/**
+ * Sends the first two bytes of an answer to a client that has closed its sending side. If it has
+ * closed the whole connection, the first byte causes a TCP reset, and sending the second one fails.
+ * @returns the rest of the answer; undefined if the client is gone.
+ */
+async function beginAnswer(session: RespSession, answer: Reply): Promise<Reply> {
+  const bytes = encodeReply(answer, session.version)
+  for (const at of [0, 1]) {
+    session.push(new Encoded(bytes.subarray(at, at + 1)))
+    await sleep(session.gateway.timers, RESET_WAIT_MS)
+  }
+  return session.closed ? undefined : new Encoded(bytes.subarray(2))
+}
+
+/**
+ * Tries to take something from the first key that is not empty, until it succeeds or the time is
+ * up. Within EXEC it tries only once.
+ * @param take Resolves to undefined if another client was faster.
+ */
+async function waitFor(
+  session: RespSession,
+  group: 'list' | 'sorted-set',
+  keys: readonly Buffer[],
+  timeout: Buffer,
+  take: (key: Buffer, isGone: () => boolean) => Promise<Reply>,
+): Promise<Reply> {
+  return waitUntil(session, keys, parseTimeoutMs(timeout), async (attempt, level) => {
+    const isGone = () => session.closed || (attempt > 0 && session.isInputEnded)
+    // A key of another type is an error at first. Later it only means that there is nothing to
+    // take.
+    const isThere = (found: FoundValue | undefined) =>
+      found !== undefined && (attempt === 0 || typeOf(found) === TYPES[group])
+    for (const key of keys) {
+      if (!(await seemsToHold(session, key, level, isThere))) continue
+      const reply = await take(key, isGone)
+      if (reply !== undefined) return reply
+    }
+    return undefined
+  })
+}
+
+/**
+ * Whether a key seems to have something for a waiting command. A hit at the nearest replica is
+ * enough, because the command then asks a quorum itself. A miss is checked again at `level`.
+ */
+export async function seemsToHold(
+  session: RespSession,
+  key: Buffer,
+  level: ConsistencyCode,
+  isThere: (borrowed: FoundValue | undefined) => boolean,
+): Promise<boolean> {
+  const { keyService } = session.gateway
+  const nearest = nearestLevel(session)
+  if (await keyService.readInPlace(key, nearest, isThere)) return true
+  return level !== nearest && keyService.readInPlace(key, level, isThere)
+}
+
+/** The level that asks one replica, and stays in the datacenter if the client does. */
+function nearestLevel({ level }: RespSession): ConsistencyCode {
+  return isLocalLevel(level) ? ConsistencyLevel.LOCAL_ONE : ConsistencyLevel.ONE
+}
+
+/**
+ * Calls `find` until it finds something or the time is up: at regular intervals, and immediately
+ * when one of the keys is changed through this node. It stops when the client has closed its
+ * sending side. It fails when the client has lost a permission that the command needs, and on a
+ * plain connection when TLS becomes required.
+ *
+ * @param find Gets the consistency level for its reads. The first one asks a quorum, and so does
+ *   one after a change, which the nearest replica may not have yet. Most others ask only that one.
+ */
+export async function waitUntil(
+  session: RespSession,
+  keys: readonly Buffer[],
+  timeoutMs: number,
+  find: (attempt: number, level: ConsistencyCode) => Promise<Reply>,
+): Promise<Reply> {
+  const { node, waiters } = session.gateway
+  const untilMs = node.nowMs() + timeoutMs
+  // A blocking command is the only one in progress, so `order.bytes` is its size.
+  const bytes = session.isExecuting ? 0 : 2 * session.writer.order.bytes + keys.length * KEY_BYTES
+  session.account.take(bytes, 'wait for fewer keys')
+  const waiter = waiters.add(keys)
+  let checked = session.login.permissions
+  try {
+    const first = await find(0, session.level)
+    if (first !== undefined || session.isExecuting) return first ?? NO_ARRAY
+    session.isBlocked = true
+    waiters.clients += 1
+    // Its bytes no longer count among the requests in progress.
+    if (bytes > INPUT_FREE_BYTES) session.goOn()
+    for (let attempt = 1; ; attempt += 1) {
+      // No read is in progress here, so this error means that nothing was taken.
+      const { tlsRefusal } = session
+      if (tlsRefusal !== undefined) throw tlsRefusal
+      const leftMs = untilMs - session.gateway.time.refresh()
+      if (session.isInputEnded || leftMs <= 0) break
+      // Redis does the same: the clients then connect to another node and wait there.
+      if (node.isStopping) session.drop()
+      const hasChanged = !node.isStopping && (await waiter.wait(Math.min(leftMs, POLL_EVERY_MS)))
+      session.keyspace.check()
+      if (session.login.permissions !== checked) session.auth.checkBlocked?.()
+      checked = session.login.permissions
+      const asksQuorum = hasChanged || attempt % QUORUM_POLL_EVERY === 0
+      const level = asksQuorum ? session.level : nearestLevel(session)
+      const reply = session.isInputEnded ? undefined : await find(attempt, level)
+      if (reply !== undefined) return reply
+    }
+    return NO_ARRAY
+  } finally {
+    if (session.isBlocked) waiters.clients -= 1
+    session.isBlocked = false
+    session.account.give(bytes)
+    waiters.remove(waiter)
+  }
+}
+
+/** Parses a timeout in seconds. 0 means no timeout. */
+function parseTimeoutMs(text: Buffer): number {
+  const seconds = parseScore(text, 'timeout is not a float or out of range')
+  if (seconds < 0) throw refusal('timeout is negative')
+  if (seconds * 1000 > TIMEOUT_MS_MAX) throw refusal('timeout is out of range')
+  return seconds === 0 ? Number.POSITIVE_INFINITY : Math.ceil(seconds * 1000)
+}

@@ -1,0 +1,141 @@
+import { withoutKeyspace } from '@cassiopeia/protocol'
+import type { KeyOperation } from '../../../../services/keys/key-operation'
+import { parseIndex } from '../../arguments/data-arguments'
+import type { Side } from '../../data-types/list'
+import type { ScoredMember } from '../../data-types/scored-items'
+import * as sorted from '../../data-types/sorted-set'
+import * as ranges from '../../data-types/sorted-set-ranges'
+import type { MultiKeyOperation } from '../../multi-key-command'
+import { refusal, syntaxError } from '../../protocol/refusals'
+import { Double, NO_ARRAY, type Reply } from '../../protocol/reply'
+import { popping, pushing } from '../lists/list-operations'
+import { changingSorted } from '../sorted-sets/sorted-set-operations'
+
+/**
+ * How a command takes something from a key, and how it is put back if the client has disconnected
+ * in the meantime.
+ */
+export interface PopOperation {
+  /**
+   * Returns an operation that takes items from the value. Its reply is the command's answer without
+   * the key, or null if the value was empty.
+   */
+  readonly take: () => KeyOperation<Reply>
+  readonly putBack: (taken: readonly Reply[]) => KeyOperation<Reply>
+}
+
+/** Takes something from the first of these keys that is not empty. */
+export interface PopRequest {
+  readonly keys: readonly Buffer[]
+  readonly pop: PopOperation
+}
+
+export const FIRST_ELEMENT: PopOperation = elementsAt('left')
+export const LAST_ELEMENT: PopOperation = elementsAt('right')
+export const LOWEST_SCORE: PopOperation = {
+  take: () => changingSorted((present) => ranges.zpopmin(present), scored),
+  putBack: ([member, score]) => addScored([[member, score]]),
+}
+export const HIGHEST_SCORE: PopOperation = {
+  take: () => changingSorted((present) => ranges.zpopmax(present), scored),
+  putBack: ([member, score]) => addScored([[member, score]]),
+}
+
+/** How LMPOP and ZMPOP take up to `count` items from one side. */
+const SIDES: Readonly<
+  Record<'list' | 'sorted-set', Record<string, (count: number) => PopOperation>>
+> = {
+  list: {
+    LEFT: (count) => elementsAt('left', count),
+    RIGHT: (count) => elementsAt('right', count),
+  },
+  'sorted-set': {
+    MIN: (count) => ({
+      take: () => changingSorted((present) => ranges.zpopmin(present, count), allScored),
+      putBack: ([pairs]) => addScored(pairs as Reply[][]),
+    }),
+    MAX: (count) => ({
+      take: () => changingSorted((present) => ranges.zpopmax(present, count), allScored),
+      putBack: ([pairs]) => addScored(pairs as Reply[][]),
+    }),
+  },
+}
+
+/**
+ * Parses the arguments of LMPOP and ZMPOP.
+ * @param args Begin with the number of keys.
+ * @throws ReplyError
+ */
+export function parsePopRequest(
+  type: 'list' | 'sorted-set',
+  [countText, ...args]: readonly Buffer[],
+): PopRequest {
+  const keyCount = parsePositive(countText!, 'numkeys should be greater than 0')
+  const [side, ...options] = args.slice(keyCount)
+  const fromSide = SIDES[type][side?.toString('latin1').toUpperCase() ?? '']
+  if (fromSide === undefined) throw syntaxError()
+  const [word, limit] = options
+  if (options.length > 0 && word!.toString('latin1').toUpperCase() !== 'COUNT') throw syntaxError()
+  if (options.length === 1) throw syntaxError()
+  const count = limit === undefined ? 1 : parsePositive(limit, 'count should be greater than 0')
+  if (options.length > 2) throw syntaxError()
+  return { keys: args.slice(0, keyCount), pop: fromSide(count) }
+}
+
+/** Takes something from the first key that is not empty, without waiting. */
+export function popFirst({ keys, pop }: PopRequest): MultiKeyOperation {
+  return (at) => {
+    for (const key of keys) {
+      const found = at.update(key, pop.take()) as readonly Reply[] | null
+      if (found !== null) return [withoutKeyspace(key), ...found]
+    }
+    return NO_ARRAY
+  }
+}
+
+/**
+ * Parses a number that must be at least 1.
+ * @throws ReplyError with `message`
+ */
+export function parsePositive(text: Buffer, message: string): number {
+  const count = parseIndex(text, message)
+  if (count < 1) throw refusal(message)
+  return count
+}
+
+/** Takes one element from a list, or an array of them if there is a count. */
+function elementsAt(side: Side, count?: number): PopOperation {
+  return {
+    take: () => popping(side, count, one),
+    putBack: ([taken]) =>
+      pushing(side, count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()),
+  }
+}
+
+function one(element: Buffer | readonly Buffer[] | null): Reply {
+  return element === null ? null : [element]
+}
+
+function scored([first]: readonly ScoredMember[]): Reply {
+  return first === undefined ? null : pairOf(first)
+}
+
+function allScored(found: readonly ScoredMember[]): Reply {
+  return found.length === 0 ? null : [found.map(pairOf)]
+}
+
+function pairOf({ member, score }: ScoredMember): Reply[] {
+  return [member, new Double(score)]
+}
+
+/** Adds members to a sorted set, unless another client has added them again. */
+function addScored(pairs: readonly (readonly Reply[])[]): KeyOperation<Reply> {
+  const entries = pairs.map(([member, score]) => {
+    return { member: member as Buffer, score: (score as Double).value }
+  })
+  return changingSorted((present) => sorted.zadd(present, entries, { nx: true }), nothing)
+}
+
+function nothing(): Reply {
+  return null
+}

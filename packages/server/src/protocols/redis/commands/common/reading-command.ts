@@ -1,0 +1,137 @@
+import { HEADER_KIND, invariant, KeyMap } from '@cassiopeia/protocol'
+import type { ElementSession } from '../../../../replication/headers/element-session'
+import { OUTDATED } from '../../../../services/keys/collection-reads'
+import {
+  type FoundValue,
+  foundWith,
+  type KeyOperation,
+} from '../../../../services/keys/key-operation'
+import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
+import type { CommandSpec } from '../../command'
+import { forEach, ReplySizeLimit } from '../../key-batch'
+import { keysOf, type MultiKeyOperation } from '../../multi-key-command'
+import { ownRefusal } from '../../protocol/refusals'
+import type { Reply } from '../../protocol/reply'
+import type { RespSession } from '../../resp-session'
+
+/**
+ * One command reads at most this many keys. The limit for transactions is lower, because they read
+ * all keys again.
+ */
+const KEYS_MAX = 100_000
+
+/**
+ * Keys that were read for a command. A key that was not read yet appears to be empty, and is added
+ * to `missing`.
+ */
+class ReadKeys implements AtomicKeys {
+  readonly changedKeys = []
+  readonly newKeys = []
+  readonly missing = new KeyMap<Buffer>()
+  /** Opens large collections while the command runs. */
+  elements: ElementSession | undefined
+  private readonly found = new KeyMap<FoundValue | undefined>()
+
+  get size(): number {
+    return this.found.size
+  }
+
+  load(key: Buffer, found: FoundValue | undefined): void {
+    this.found.set(key.toString('latin1'), found)
+  }
+
+  find(key: Buffer): FoundValue | undefined {
+    const name = key.toString('latin1')
+    // The empty key never has a value.
+    if (key.length > 0 && !this.found.has(name)) this.missing.set(name, Buffer.from(key))
+    const value = this.found.get(name)
+    if (value?.kind !== HEADER_KIND) return value
+    return foundWith(this.elements!, key, { value, changed: value.stamp.toString('hex') })
+  }
+
+  hasChanged(): boolean {
+    return false
+  }
+
+  update<Result>(key: Buffer, operation: KeyOperation<Result>): Result {
+    const { next, reply } = operation(this.find(key))
+    invariant(next === undefined, 'a command that reads changes nothing')
+    return reply
+  }
+
+  move(): void {
+    invariant(false, 'a command that reads moves nothing')
+  }
+
+  create(): never {
+    invariant(false, 'a command that reads creates nothing')
+  }
+
+  publish(): void {
+    invariant(false, 'a command that reads publishes nothing')
+  }
+
+  attempt<Result>(run: () => Result): Result {
+    return run()
+  }
+}
+
+/**
+ * Defines a command that only reads several keys. It reads each one separately, at the connection's
+ * consistency level. In transactions and scripts it sees all keys at the same moment.
+ */
+export function readingCommand(
+  spec: Omit<CommandSpec, 'run' | 'multiKey'> & Required<Pick<CommandSpec, 'multiKey'>>,
+): CommandSpec {
+  return {
+    ...spec,
+    run: (session, args) => readAndRun(session, spec.multiKey(session, args), keysOf(spec, args)),
+  }
+}
+
+/**
+ * Reads keys and runs `operation` on them, again and again until all keys that `operation` asks for
+ * were read.
+ * @param known Keys that `operation` certainly needs.
+ */
+export async function readAndRun(
+  session: RespSession,
+  operation: MultiKeyOperation,
+  known: readonly Buffer[],
+): Promise<Reply> {
+  const { keyService } = session.gateway
+  const budget = new ReplySizeLimit(session)
+  const keys = new ReadKeys()
+  for (const key of known) keys.find(key)
+  const run = (elements: ElementSession): Reply => {
+    keys.elements = elements
+    try {
+      return operation(keys)
+    } catch (error) {
+      // The error may have occurred only because a missing key appeared to be empty.
+      if (keys.missing.size === 0) throw error
+      return undefined
+    } finally {
+      if (keys.missing.size > 0) elements.rewind()
+    }
+  }
+  for (;;) {
+    const wanted = [...keys.missing.values()]
+    keys.missing.clear()
+    if (keys.size + wanted.length > KEYS_MAX) {
+      throw ownRefusal(`the command would read more than ${KEYS_MAX} keys, which is the limit`)
+    }
+    await forEach(session, wanted, async (key) => {
+      const found = await keyService.read(key, session.level)
+      budget.take(found?.bytes.length ?? 0)
+      keys.load(key, found)
+    })
+    const { level } = session
+    const reply = await keyService.readElements(level, undefined, run)
+    // A transaction can keep the changes of a large collection waiting.
+    if (reply === OUTDATED) {
+      return keyService.namingHome(known, level, keyService.transact(operation, known, { level }))
+    }
+    if (keys.missing.size === 0) return reply
+  }
+}

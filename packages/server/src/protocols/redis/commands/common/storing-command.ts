@@ -1,0 +1,102 @@
+import { CassioError, ITEMS_COUNT_AT } from '@cassiopeia/protocol'
+import type { CollectionPage, PageLimits } from '../../../../services/keys/collection-form'
+import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
+import type { CommandSpec } from '../../command'
+import { forwarderFor } from '../../forwarding'
+import { dataValue } from '../../key-command'
+import type { RespSession } from '../../resp-session'
+import { stagingCallerOf } from './staging-caller'
+
+/** A set or sorted set that is computed from other keys. */
+export interface Computed<Cursor> {
+  /** Whether computing all of it in one transaction would delay other clients. */
+  isLong(page: PageLimits): boolean
+  /**
+   * @param alternative What the refusal recommends.
+   * @returns all of it as a small collection; undefined if it is empty.
+   * @throws CassioError CASSIO_VALUE_TOO_LARGE.
+   */
+  value(alternative: string): Buffer | undefined
+  page(cursor: Cursor | undefined, limits: PageLimits): CollectionPage<Cursor>
+}
+
+export interface StoreRequest<Cursor> {
+  readonly to: Buffer
+  readonly sources: readonly Buffer[]
+  /** @throws ReplyError WRONGTYPE. */
+  readonly open: (keys: AtomicKeys) => Computed<Cursor>
+}
+
+/**
+ * Defines a command that stores a computed collection, and returns its number of members. Outside
+ * transactions a long result is built in pages, and may have any size. If its sources keep changing
+ * meanwhile, it is computed in one transaction after all, if that is possible.
+ */
+export function storingCommand<Cursor>(
+  spec: Omit<CommandSpec, 'run' | 'multiKey'>,
+  parse: (args: readonly Buffer[]) => StoreRequest<Cursor>,
+): CommandSpec {
+  const alternative = `send ${spec.name.toUpperCase()} outside transactions and scripts`
+  const command: CommandSpec = {
+    ...spec,
+    multiKey: (_session, args) => whole(parse(args), alternative),
+    run: (session, args) => {
+      const request = parse(args)
+      const { keyService } = session.gateway
+      const short = (keys: AtomicKeys) => {
+        const computed = request.open(keys)
+        if (computed.isLong(keyService.stagedPage))
+          throw new CassioError('CASSIO_VALUE_TOO_LARGE', 'it needs pages')
+        return store(keys, request.to, computed.value(alternative))
+      }
+      const elsewhere = forwarderFor(session, command, args)
+      return keyService
+        .transact(short, [request.to, ...request.sources], { elsewhere, level: session.level })
+        .catch((error: CassioError) => {
+          if (error.code !== 'CASSIO_VALUE_TOO_LARGE' || !keyService.hasLargeCollections)
+            throw error
+          session.keyspace.check()
+          return inPages(session, request)
+        })
+    },
+  }
+  return command
+}
+
+async function inPages<Cursor>(
+  session: RespSession,
+  request: StoreRequest<Cursor>,
+): Promise<number> {
+  const { keyService, node } = session.gateway
+  const { to, sources, open } = request
+  const caller = stagingCallerOf(session, [to, ...sources])
+  const {
+    storeInPages,
+  }: typeof import('../../../../services/collections/store-result') = require('../../../../services/collections/store-result')
+  const count = await storeInPages<Cursor>(
+    node,
+    {
+      to,
+      sources,
+      page: (keys, cursor) => open(keys).page(cursor, keyService.stagedPage),
+      store: (keys, value) => store(keys, to, value),
+    },
+    caller,
+  )
+  if (count !== undefined) return count
+  caller.check()
+  const alternative = 'a larger result needs sources that do not change while it is stored'
+  return keyService.transact(whole(request, alternative), [to, ...sources])
+}
+
+function whole<Cursor>(
+  { to, open }: StoreRequest<Cursor>,
+  alternative: string,
+): (keys: AtomicKeys) => number {
+  return (keys) => store(keys, to, open(keys).value(alternative))
+}
+
+function store(keys: AtomicKeys, to: Buffer, value: Buffer | undefined): number {
+  const next = value === undefined ? null : dataValue(value)
+  return keys.update(to, () => ({ next, reply: value?.readUInt32BE(ITEMS_COUNT_AT) ?? 0 }))
+}

@@ -1,0 +1,90 @@
+import { KEYSPACES_MAX } from '@cassiopeia/protocol'
+import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
+import { argument } from '../../arguments/command-arguments'
+import { Command, type CommandSpec } from '../../command'
+import { parseInteger } from '../../protocol/integers'
+import { refusal, shown } from '../../protocol/refusals'
+import { OK, ReplyError } from '../../protocol/reply'
+import type { RespGateway } from '../../resp-gateway'
+
+/** Databases are numbered by integers of 32 bits. */
+const INT_MAX = 2n ** 31n - 1n
+export const OUT_OF_RANGE = 'DB index is out of range'
+
+export const SELECT_COMMAND: CommandSpec = {
+  name: 'select',
+  arity: 2,
+  flags: ['loading', 'stale', 'fast'],
+  // Requests in progress keep the keyspace and the level with which they began.
+  alone: true,
+  group: 'connection',
+  since: '1.0.0',
+  arguments: [argument('index', 'integer')],
+  summary: "Selects a keyspace by its number or its name. Redis' databases are keyspaces here.",
+  run: (session, [word]) => {
+    const { gateway } = session
+    try {
+      session.select(findKeyspace(gateway, word!))
+      return OK
+    } catch (error) {
+      // Some clients ignore the error, and would go on in a keyspace that they did not ask for.
+      if (gateway.node.epoch === 0) session.quit()
+      else if (isMissing(error, word!)) session.select(session.keyspace.missing(shown(word!)))
+      throw error
+    }
+  },
+  // The next commands get their whole keys when they are queued, so the keyspace is found now.
+  whenQueued: ({ gateway, transaction }, [word]) => {
+    const queued = (run: CommandSpec['run']) =>
+      new Command({ ...SELECT_COMMAND, alone: false, run })
+    try {
+      const keyspace = findKeyspace(gateway, word!)
+      transaction!.keyspace = keyspace
+      return queued((session) => {
+        session.select(keyspace)
+        return OK
+      })
+    } catch (error) {
+      // A mistyped keyspace ends the transaction. Redis reports all errors of SELECT at EXEC.
+      const { code } = error as ReplyError
+      if (code === 'CASSIO_NO_KEYSPACE' || gateway.node.epoch === 0) throw error
+      return queued(() => {
+        throw error
+      })
+    }
+  },
+}
+
+/**
+ * Whether SELECT has failed only because a keyspace does not exist now. Other failures are those of
+ * a Redis with as many databases, after which programs expect to stay where they are.
+ */
+function isMissing(error: unknown, word: Buffer): boolean {
+  if ((error as ReplyError).code !== 'CASSIO_NO_KEYSPACE') return false
+  const number = Number(shown(word))
+  return !isNumber(word) || (number > 0 && number < KEYSPACES_MAX)
+}
+
+function isNumber(word: Buffer): boolean {
+  return /^-?\d+$/.test(shown(word))
+}
+
+/**
+ * Returns the keyspace with a number or a name.
+ * @throws ReplyError, with Redis' texts in a cluster that has never had a keyspace; CassioError
+ *   CASSIO_NO_KEYSPACE, or CASSIO_UNAVAILABLE before the node has a map.
+ */
+export function findKeyspace({ node }: RespGateway, word: Buffer): ClientKeyspace {
+  const { keyspace } = node
+  if (node.epoch === 0 && shown(word) !== '0') throw node.notFormed()
+  const hasKeyspaces = (node.coordinator.shared.view?.map.keyspacesCreated ?? 0) > 0
+  if (hasKeyspaces && !isNumber(word)) return keyspace.named(shown(word))
+  const number = parseInteger(word)
+  if (number < -INT_MAX - 1n || number > INT_MAX) {
+    throw refusal(`value is out of range, value must between ${-INT_MAX - 1n} and ${INT_MAX}`)
+  }
+  const found = keyspace.at(Number(number))
+  if (found !== undefined) return found
+  if (!hasKeyspaces) throw refusal(OUT_OF_RANGE)
+  throw new ReplyError(`ERR ${OUT_OF_RANGE}; ${keyspace.describeAll()}`, 'CASSIO_NO_KEYSPACE')
+}

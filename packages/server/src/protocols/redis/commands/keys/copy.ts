@@ -1,0 +1,141 @@
+import { CassioError, HEADER_KIND, withoutKeyspace } from '@cassiopeia/protocol'
+import type { CopyOrder } from '../../../../services/collections/copy-collection'
+import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
+import { argument, KEY, optional, word } from '../../arguments/command-arguments'
+import type { Caller, CommandSpec } from '../../command'
+import { forwarderFor } from '../../forwarding'
+import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../../multi-key-command'
+import { parseInteger, smallInteger } from '../../protocol/integers'
+import { refusal, syntaxError } from '../../protocol/refusals'
+import type { Reply } from '../../protocol/reply'
+import type { RespSession } from '../../resp-session'
+import { stagingCallerOf } from '../common/staging-caller'
+import { OUT_OF_RANGE } from '../connection/select'
+import { TWO_KEYS } from '../lists/list-moves'
+
+const SAME = 'source and destination objects are the same'
+
+export const COPY_COMMAND: CommandSpec = {
+  name: 'copy',
+  arity: -3,
+  flags: ['write', 'denyoom'],
+  keys: TWO_KEYS,
+  group: 'generic',
+  since: '6.2.0',
+  arguments: [
+    { name: 'source', type: 'key' },
+    { name: 'destination', type: 'key' },
+    optional(argument('destination-db', 'integer', 'DB')),
+    optional(word('REPLACE')),
+  ],
+  summary: 'Copies the value of a key to another key.',
+  // The option DB turns into the destination's 18 bytes. It stays only if it is wrong.
+  withKeyspace: (keyspace, [from, to, ...options]) => {
+    const rest: Buffer[] = []
+    let whole = to!
+    for (let i = 0; i < options.length; i += 1) {
+      if (options[i]!.toString('latin1').toUpperCase() !== 'DB') rest.push(options[i]!)
+      else {
+        const other = keyIn(keyspace, options[i + 1], to!)
+        if (other === undefined) return [from!, to!, ...rest, ...options.slice(i)]
+        whole = other
+        i += 1
+      }
+    }
+    return [from!, whole, ...rest]
+  },
+  multiKey: (caller, args) => copying(caller, orderOf(args), 'whole'),
+  run: copy,
+}
+
+export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
+  name: 'move',
+  arity: 3,
+  flags: ['write', 'fast'],
+  keys: FIRST_KEY,
+  keysIn: ([from, _number, ...to]) => [from!, ...to],
+  alone: true,
+  group: 'generic',
+  since: '1.0.0',
+  arguments: [KEY, argument('db', 'integer')],
+  summary: 'Moves a key to another keyspace, unless it has a value there.',
+  // The destination becomes a third argument, if its keyspace exists.
+  withKeyspace: (keyspace, args) => {
+    const to = keyIn(keyspace, args[1], args[0]!)
+    return to === undefined ? args : [...args, to]
+  },
+  multiKey: (caller, [from, number, to]) => {
+    parseInteger(number!)
+    if (to === undefined) throw refusal(OUT_OF_RANGE)
+    if (from!.equals(to)) throw refusal(SAME)
+    // A large collection is copied, because the keys of its elements name their keyspace.
+    const copy = copying(caller, { from: from!, to, isReplacing: false }, 'whole')
+    return (keys) => (copy(keys) === 0 ? 0 : keys.update(from!, () => ({ next: null, reply: 1 })))
+  },
+})
+
+/** Returns the same key in the keyspace with a number; undefined if there is no such keyspace. */
+function keyIn(own: ClientKeyspace, word: Buffer | undefined, key: Buffer): Buffer | undefined {
+  const number = word && smallInteger(word)
+  return number === undefined ? undefined : own.at(number)?.wholeKey(withoutKeyspace(key))
+}
+
+/**
+ * A collection of more than one page is copied in pages. If it keeps changing meanwhile, it is
+ * copied in one transaction after all, if that is possible.
+ */
+async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
+  const { keyService, node } = session.gateway
+  const order = orderOf(args)
+  const keys = [order.from, order.to]
+  const { level } = session
+  const caller = stagingCallerOf(session, keys)
+  try {
+    const elsewhere = forwarderFor(session, COPY_COMMAND, args)
+    return await keyService.transact(copying(session, order, 'page'), keys, { elsewhere, level })
+  } catch (error) {
+    if (!isTooLarge(error) || !keyService.hasLargeCollections) throw error
+  }
+  const isCopied = await load().copyInPages(node, order, caller)
+  if (isCopied !== undefined) return Number(isCopied)
+  caller.check()
+  return keyService.transact(copying(session, order, 'whole'), keys, { level }).catch((error) => {
+    if (!(error instanceof load().CopyLimitError)) throw error
+    const message = 'the source has changed during each attempt to copy it; pause its writers'
+    throw new CassioError('CASSIO_REFUSED', message)
+  })
+}
+
+/** @param limit How much of a large collection may be copied. */
+function copying(caller: Caller, order: CopyOrder, limit: 'page' | 'whole'): MultiKeyOperation {
+  const { from, to, isReplacing } = order
+  return (keys) => {
+    const found = keys.find(from)
+    if (found === undefined || (!isReplacing && keys.find(to) !== undefined)) return 0
+    if (found.kind !== HEADER_KIND) return keys.update(to, () => ({ next: found, reply: 1 }))
+    load().copyInTransaction(keys, caller.gateway.keyService, found, to, limit)
+    return 1
+  }
+}
+
+function orderOf([from, to, ...options]: readonly Buffer[]): CopyOrder {
+  let isReplacing = false
+  for (let i = 0; i < options.length; i += 1) {
+    const option = options[i]!.toString('latin1').toUpperCase()
+    if (option === 'REPLACE') isReplacing = true
+    else if (option === 'DB' && options[i + 1] !== undefined) {
+      i += 1
+      if (parseInteger(options[i]!) !== 0n) throw refusal(OUT_OF_RANGE)
+    } else throw syntaxError()
+  }
+  if (from!.equals(to!)) throw refusal(SAME)
+  return { from: from!, to: to!, isReplacing }
+}
+
+function isTooLarge(error: unknown): boolean {
+  return (error as CassioError).code === 'CASSIO_VALUE_TOO_LARGE'
+}
+
+function load(): typeof import('../../../../services/collections/copy-collection') {
+  return require('../../../../services/collections/copy-collection')
+}

@@ -1,0 +1,66 @@
+import {
+  COLOCATED_REST_AT,
+  cellBytes,
+  collectionSizeOf,
+  DataType,
+  HEADER_KIND,
+  STAMP_BYTES,
+  type StoredValue,
+} from '@cassiopeia/protocol'
+import { argument, optional } from '../../arguments/command-arguments'
+import type { CommandSpec } from '../../command'
+import { parseInteger } from '../../protocol/integers'
+import { syntaxError } from '../../protocol/refusals'
+import { type KeySubcommand, keyFamily } from '../common/key-family'
+
+/**
+ * An element's cell without the user's bytes: its key has a generation, a kind and 8 bytes more.
+ */
+const ELEMENT_BYTES = cellBytes(COLOCATED_REST_AT + STAMP_BYTES + 9, 0)
+
+const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
+  usage: {
+    arity: -3,
+    arguments: [optional(argument('count', 'integer', 'SAMPLES'))],
+    summary: 'Returns how many bytes a key and its value need on each replica.',
+    plan: (options, _context, key) => {
+      checkUsageOptions(options)
+      return (found) => ({ reply: found && usageOf(key, found) })
+    },
+  },
+}
+
+export const MEMORY_COMMANDS: readonly CommandSpec[] = [
+  keyFamily({
+    name: 'memory',
+    arity: -2,
+    flags: [],
+    group: 'server',
+    since: '4.0.0',
+    subcommands: SUBCOMMANDS,
+    summary: 'Returns how much memory a key needs.',
+  }),
+]
+
+/** Returns the size of a key's cells. That of a large collection's elements is an estimate. */
+function usageOf(key: Buffer, { kind, bytes }: StoredValue): number {
+  const own = cellBytes(key.length, bytes.length)
+  if (kind !== HEADER_KIND) return own
+  const size = collectionSizeOf(bytes)
+  // A sorted set has each member twice: by its name, and by its score.
+  const copies = size.type === DataType.sortedSet ? 2 : 1
+  return own + copies * (size.bytes + size.count * ELEMENT_BYTES)
+}
+
+/**
+ * Checks the option SAMPLES, which has no effect here: in Redis it says how many parts of a value
+ * to measure.
+ * @throws ReplyError for wrong options.
+ */
+function checkUsageOptions(options: readonly Buffer[]): void {
+  for (let i = 0; i < options.length; i += 2) {
+    const isSamples = options[i]!.toString('latin1').toLowerCase() === 'samples'
+    const count = options[i + 1]
+    if (!isSamples || count === undefined || parseInteger(count) < 0n) throw syntaxError()
+  }
+}

@@ -1,0 +1,48 @@
+import type { KeyOperation } from '../../../../services/keys/key-operation'
+import { DataType } from '../../data-types/items'
+import * as large from '../../data-types/large/list'
+import * as list from '../../data-types/list'
+import { type FormOperations, inForms } from '../../in-forms'
+import type { Reply } from '../../protocol/reply'
+
+/** The operations at the ends of a list, which plain, moving and blocking commands share. */
+
+export const LISTS: FormOperations = inForms(DataType.list)
+
+/**
+ * The reply is the new length.
+ * @param mustExist Whether a key without a value stays without one.
+ */
+export function pushing(
+  side: list.Side,
+  elements: readonly Buffer[],
+  mustExist = false,
+): KeyOperation<Reply> {
+  const [push, pushx] = side === 'left' ? [list.lpush, list.lpushx] : [list.rpush, list.rpushx]
+  return LISTS.changing(
+    (present) => (mustExist ? pushx : push)(present, elements),
+    (collection) => large.push(collection, side, elements),
+  )
+}
+
+/** @param replyOf Gets one element; an array if there is a count; null if there is no list. */
+export function popping(
+  side: list.Side,
+  count?: number,
+  replyOf?: (taken: Buffer | Buffer[] | null) => Reply,
+): KeyOperation<Reply> {
+  const pop = side === 'left' ? list.lpop : list.rpop
+  return LISTS.changing(
+    (present) => pop(present, count),
+    (collection) => large.pop(collection, side, count),
+    replyOf,
+  )
+}
+
+/** Moves an element within one list. The reply is the element; null if there is no list. */
+export function rotating(from: list.Side, to: list.Side): KeyOperation<Reply> {
+  return LISTS.changing(
+    (present) => list.rotate(present, from, to),
+    (collection) => large.rotate(collection, from, to),
+  )
+}

@@ -1,0 +1,165 @@
+import type { KeyOperation } from '../../../../services/keys/key-operation'
+import { argument, many, optional } from '../../arguments/command-arguments'
+import { parseCountFrom, parseIndex } from '../../arguments/data-arguments'
+import type { CommandSpec } from '../../command'
+import { DataType } from '../../data-types/items'
+import { scanMembers } from '../../data-types/large/member-pages'
+import * as large from '../../data-types/large/set'
+import { seedOnce } from '../../data-types/picks'
+import * as sets from '../../data-types/set'
+import { inForms } from '../../in-forms'
+import { type KeyPlan, keyCommand } from '../../key-command'
+import { multiKeyCommand } from '../../multi-key-command'
+import { syntaxError } from '../../protocol/refusals'
+import type { Reply } from '../../protocol/reply'
+import { TWO_KEYS } from '../lists/list-moves'
+import { SET_ALGEBRA_COMMANDS } from './set-algebra'
+
+const MEMBER = argument('member')
+const COUNT = argument('count', 'integer')
+const LOOK = ['readonly', 'fast'] as const
+const { changing, reading, scanning } = inForms(DataType.set)
+const COUNTING = reading(sets.scard, ({ count }) => count)
+
+export const SET_COMMANDS: readonly CommandSpec[] = [
+  command(
+    'sadd',
+    -3,
+    ['write', 'denyoom', 'fast'],
+    '1.0.0',
+    [many(MEMBER)],
+    'Adds members. Returns the number of new ones.',
+    adding,
+  ),
+  command('srem', -3, ['write', 'fast'], '1.0.0', [many(MEMBER)], 'Removes members.', removing),
+  command('smembers', 2, ['readonly'], '1.0.0', [], 'Returns all members.', () =>
+    reading((present) => new Set(sets.smembers(present)), large.smembers),
+  ),
+  command(
+    'sismember',
+    3,
+    LOOK,
+    '1.0.0',
+    [MEMBER],
+    'Returns whether the set contains a member.',
+    ([member]) => containing(member!),
+  ),
+  command(
+    'smismember',
+    -3,
+    LOOK,
+    '6.2.0',
+    [many(MEMBER)],
+    'Returns which of the given members the set contains.',
+    (members) =>
+      reading(
+        (present) => sets.smismember(present, members),
+        (set) => large.smismember(set, members),
+      ),
+  ),
+  command('scard', 2, LOOK, '1.0.0', [], 'Returns the number of members.', () => COUNTING),
+  command(
+    'spop',
+    -2,
+    ['write', 'fast'],
+    '1.0.0',
+    [optional(COUNT)],
+    'Removes and returns random members.',
+    ([text, ...more], { unit }) => {
+      if (more.length > 0) throw syntaxError()
+      const count = parseCountFrom(text)
+      const seed = seedOnce(unit)
+      return changing(
+        (present) => sets.spop(present, unit, count),
+        (set) => large.spop(set, seed(), count),
+        (reply) => (Array.isArray(reply) ? new Set(reply) : reply),
+      )
+    },
+  ),
+  command(
+    'srandmember',
+    -2,
+    ['readonly'],
+    '1.0.0',
+    [optional(COUNT)],
+    'Returns random members.',
+    ([text, ...more], { unit }) => {
+      if (more.length > 0) throw syntaxError()
+      const count = text && parseIndex(text)
+      const seed = seedOnce(unit)
+      return reading(
+        (present) => sets.srandmember(present, unit, count),
+        (set) => large.srandmember(set, seed(), count),
+      )
+    },
+  ),
+  command(
+    'sscan',
+    -3,
+    ['readonly'],
+    '2.8.0',
+    [
+      argument('cursor', 'integer'),
+      optional(argument('pattern', 'pattern', 'MATCH')),
+      optional(argument('count', 'integer', 'COUNT')),
+    ],
+    'Returns some members, and the cursor for the next call.',
+    (args) => scanning(args, sets.sscan, scanMembers),
+  ),
+  ...SET_ALGEBRA_COMMANDS,
+  multiKeyCommand({
+    name: 'smove',
+    arity: 4,
+    flags: ['write', 'fast'],
+    keys: TWO_KEYS,
+    group: 'set',
+    since: '1.0.0',
+    arguments: [{ name: 'source', type: 'key' }, { name: 'destination', type: 'key' }, MEMBER],
+    summary: 'Moves a member from one set to another.',
+    multiKey:
+      (_session, [source, destination, member]) =>
+      (keys) => {
+        if (keys.find(source!) === undefined) return 0
+        // If one of them is not a set, this throws before anything is changed.
+        keys.update(destination!, COUNTING)
+        if (source!.equals(destination!)) return keys.update(source!, containing(member!))
+        if (keys.update(source!, removing([member!])) === 0) return 0
+        keys.update(destination!, adding([member!]))
+        return 1
+      },
+  }),
+]
+
+function command(
+  name: string,
+  arity: number,
+  flags: readonly string[],
+  since: string,
+  args: NonNullable<CommandSpec['arguments']>,
+  summary: string,
+  plan: KeyPlan,
+): CommandSpec {
+  const spec = { name, arity, flags, since, arguments: args, summary, plan, mayBeIdle: true }
+  return keyCommand({ ...spec, group: 'set' })
+}
+
+function adding(members: readonly Buffer[]): KeyOperation<Reply> {
+  return changing(
+    (present) => sets.sadd(present, members),
+    (set) => large.sadd(set, members),
+  )
+}
+
+function removing(members: readonly Buffer[]): KeyOperation<Reply> {
+  return changing(
+    (present) => sets.srem(present, members),
+    (set) => large.removeMembers(set, members),
+  )
+}
+
+function containing(member: Buffer): KeyOperation<Reply> {
+  return reading(
+    (present) => sets.sismember(present, member),
+    (set) => large.isMember(set, member),
+  )
+}

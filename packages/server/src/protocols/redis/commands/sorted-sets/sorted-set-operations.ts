@@ -1,0 +1,31 @@
+import { DataType } from '@cassiopeia/protocol'
+import type { FoundValue, KeyOperation } from '../../../../services/keys/key-operation'
+import type { Change } from '../../data-types/change'
+import { LargeSortedSet } from '../../data-types/large/sorted-set/large-sorted-set'
+import { type Present, type SortedMembers, sortedMembersOf } from '../../data-types/sorted-members'
+import { changing, dataOf, inBothForms, largeOf } from '../../key-command'
+import type { Reply } from '../../protocol/reply'
+
+/**
+ * Opens a sorted set in either form, for reading. A missing key has no members.
+ * @throws ReplyError WRONGTYPE
+ */
+export function sortedSetIn(found: FoundValue | undefined): SortedMembers {
+  const large = largeOf(found, DataType.sortedSet)
+  return large === undefined ? sortedMembersOf(dataOf(found)) : new LargeSortedSet(large)
+}
+
+/** Like `reading`, for a sorted set in either form. */
+export function readingSorted(read: (set: SortedMembers) => Reply): KeyOperation<Reply> {
+  return (found) => ({ reply: read(sortedSetIn(found)) })
+}
+
+/** Like `changing`, for a sorted set in either form. */
+export function changingSorted<Result>(
+  change: (present: Present) => Change<Result>,
+  replyOf: (result: Result) => Reply,
+): KeyOperation<Reply> {
+  return inBothForms(DataType.sortedSet, changing(change, replyOf), (collection) =>
+    replyOf(change(new LargeSortedSet(collection)).reply),
+  )
+}

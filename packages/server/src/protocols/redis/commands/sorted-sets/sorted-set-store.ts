@@ -1,0 +1,50 @@
+import { HEADER_KIND } from '@cassiopeia/protocol'
+import type { PageLimits } from '../../../../services/keys/collection-form'
+import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
+import type { ScoredMember } from '../../data-types/scored-items'
+import { storedSortedSet } from '../../data-types/stored-form'
+import type { StoreRequest } from '../common/storing-command'
+
+/** One transaction stores the members of at most this many pages from large sources. */
+const TRANSACTION_PAGES_MAX = 4
+
+/** The whole result is found for the first page, so the cursor carries it. */
+interface Cursor {
+  readonly members: readonly ScoredMember[]
+  readonly from: number
+}
+
+/** @param find Returns the members to store, sorted. */
+export function storingScored(
+  to: Buffer,
+  sources: readonly Buffer[],
+  find: (keys: AtomicKeys) => readonly ScoredMember[],
+): StoreRequest<Cursor> {
+  const open = (keys: AtomicKeys) => {
+    let found: readonly ScoredMember[] | undefined
+    const all = () => (found ??= find(keys))
+    return {
+      isLong: (page: PageLimits) => {
+        const hasLarge = sources.some((key) => keys.find(key)?.kind === HEADER_KIND)
+        return hasLarge && all().length > TRANSACTION_PAGES_MAX * page.count
+      },
+      value: () => smallValue(all()),
+      page: (cursor: Cursor | undefined, limits: PageLimits) =>
+        pageAt(cursor ?? { members: all(), from: 0 }, limits),
+    }
+  }
+  return { to, sources, open }
+}
+
+/** A page ends with the member that reaches one of the limits. */
+function pageAt({ members, from }: Cursor, limits: PageLimits) {
+  const end = Math.min(members.length, from + limits.count)
+  let to = from
+  for (let bytes = 0; to < end && bytes < limits.bytes; to += 1) bytes += members[to]!.member.length
+  const next = to < members.length ? { members, from: to } : undefined
+  return { value: smallValue(members.slice(from, to)), next }
+}
+
+function smallValue(members: readonly ScoredMember[]): Buffer | undefined {
+  return members.length === 0 ? undefined : storedSortedSet(members)
+}

@@ -1,0 +1,52 @@
+import {
+  despiteQuota,
+  type FoundValue,
+  type KeyOperation,
+} from '../../../../services/keys/key-operation'
+import type { CommandSpec } from '../../command'
+import type { Change } from '../../data-types/change'
+import { DataType } from '../../data-types/items'
+import { LargeStream } from '../../data-types/large/stream'
+import type { StreamValue } from '../../data-types/stored-stream'
+import {
+  changing,
+  dataOf,
+  inBothForms,
+  type KeyCommandSpec,
+  keyCommand,
+  largeOf,
+} from '../../key-command'
+import type { Reply } from '../../protocol/reply'
+
+/**
+ * Returns a key's stream in either form.
+ * @throws ReplyError WRONGTYPE, now or when the stream is used.
+ */
+export function streamOf(found: FoundValue | undefined): StreamValue {
+  const large = largeOf(found, DataType.stream)
+  return large === undefined ? dataOf(found) : new LargeStream(large)
+}
+
+/**
+ * Defines a command on one stream. As in Redis, only those with the flag 'denyoom' are refused
+ * above the quota. The others drain the stream, although their bookkeeping may make it larger.
+ */
+export function streamCommand(spec: Omit<KeyCommandSpec, 'group'>): CommandSpec {
+  const { flags } = spec
+  const drains = flags.includes('write') && !flags.includes('denyoom')
+  const plan: KeyCommandSpec['plan'] = (...given) => despiteQuota(spec.plan(...given))
+  return keyCommand({ ...spec, group: 'stream', plan: drains ? plan : spec.plan })
+}
+
+export function readingStream(read: (present: StreamValue) => Reply): KeyOperation<Reply> {
+  return (found) => ({ reply: read(streamOf(found)) })
+}
+
+export function changingStream<Result>(
+  change: (present: StreamValue) => Change<Result>,
+  replyOf: (result: Result) => Reply,
+): KeyOperation<Reply> {
+  return inBothForms(DataType.stream, changing(change, replyOf), (large) =>
+    replyOf(change(new LargeStream(large)).reply),
+  )
+}

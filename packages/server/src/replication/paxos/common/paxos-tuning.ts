@@ -1,0 +1,84 @@
+import { type Ports, tuningOf } from '@cassiopeia/env'
+import { usesShortcut } from '../../../base/common/shortcuts'
+import { REMEMBERED_MAX } from '../operations/advance'
+
+const KIB = 1024
+const MIB = 1024 * KIB
+/** The size of each of the three caches of cells. They are a part of the program's memory. */
+const CACHE_BYTES_MAX = 16 * MIB
+const CACHE_SHARE_MAX = 1 / 128
+
+/** The thresholds and shortcuts of atomic operations. Only their cost depends on these. */
+export interface PaxosTuning {
+  /** A busy key's next ballot is promised with its cell, so the next round has no prepare. */
+  readonly promisesAhead: boolean
+  /** A key with this many changes within a second will probably change again soon. */
+  readonly busyChanges: number
+  /** The memory for last cells of busy keys. */
+  readonly lastCellsBytes: number
+
+  /** Replicas do not return a large cell that the coordinator has. */
+  readonly namesKnownCells: boolean
+  /** A large cell is sent as its difference from the one before. */
+  readonly sendsDifferences: boolean
+  /** Smaller cells are not remembered: sending them costs no more than the message itself. */
+  readonly largeCellBytes: number
+  /** The memory for large cells. */
+  readonly knownCellsBytes: number
+
+  /**
+   * A spare replica is asked after this time, as in a plain read. A decided cell waits as long for
+   * the next one of its key, before it leaves the home.
+   */
+  readonly holdMs: number
+  /** Decided cells leave the home early once more than this many wait. */
+  readonly heldCells: number
+  /** The limit for all cells in an answer to a batch of calls of an earlier release. */
+  readonly batchBytes: number
+
+  /** A key's only replica needs neither promises nor locks. */
+  readonly usesSoleReplica: boolean
+  /** There, an operation on a key that is not in use needs no queue either. */
+  readonly runsImmediately: boolean
+  /** A busy key is read first if the last operation on it changed nothing. */
+  readonly remembersIdleKeys: boolean
+  /** The SDK's operations are passed to the first live replica of their key. */
+  readonly hasLeaders: boolean
+
+  /** The most operations in a round. The key's record must be able to list them all. */
+  readonly roundOperations: number
+  /** After this time a round begins no further operation: the node serves nothing meanwhile. */
+  readonly roundWorkMs: number
+  /** Replicas that answer this much later than the others are not waited for. */
+  readonly patienceMs: number
+  /** A promise this old belongs to a round whose coordinator has gone. */
+  readonly promiseAgeMs: number
+}
+
+/** @param totalBytes The node's memory. */
+export function paxosTuning(ports: Pick<Ports, 'tuning'>, totalBytes = Infinity): PaxosTuning {
+  const cacheBytes = Math.min(CACHE_BYTES_MAX, Math.floor(totalBytes * CACHE_SHARE_MAX))
+  const tuning = tuningOf(ports)
+  return {
+    promisesAhead: usesShortcut(ports, 'paxos.busy-keys'),
+    busyChanges: tuning.threshold('paxos.busy-changes', 4, 1),
+    lastCellsBytes: tuning.threshold('paxos.last-cells-bytes', cacheBytes, KIB),
+    namesKnownCells: usesShortcut(ports, 'paxos.known-cells'),
+    sendsDifferences: usesShortcut(ports, 'paxos.cell-differences'),
+    largeCellBytes: tuning.threshold('paxos.large-cell-bytes', 4 * KIB, 1),
+    knownCellsBytes: tuning.threshold('paxos.known-cells-bytes', cacheBytes, 4 * KIB),
+    holdMs: tuning.threshold('paxos.hold-ms', 10, 1),
+    heldCells: tuning.threshold('paxos.held-cells', 4_096, 1),
+    batchBytes: tuning.threshold('paxos.batch-bytes', MIB, KIB),
+    usesSoleReplica: usesShortcut(ports, 'paxos.sole-replica'),
+    runsImmediately: usesShortcut(ports, 'paxos.immediate-changes'),
+    remembersIdleKeys: usesShortcut(ports, 'paxos.idle-keys'),
+    hasLeaders: usesShortcut(ports, 'paxos.leaders'),
+    roundOperations: tuning.threshold('paxos.round-operations', REMEMBERED_MAX, 1),
+    roundWorkMs: tuning.threshold('paxos.round-work-ms', 20, 0),
+    patienceMs: tuning.threshold('paxos.patience-ms', 10, 0),
+    promiseAgeMs: tuning.threshold('paxos.promise-age-ms', 10_000, 200),
+  }
+}
+
+export const DEFAULT_TUNING: PaxosTuning = Object.freeze(paxosTuning({}))

@@ -1,0 +1,523 @@
+import { forEachLimited, sleep, type Timers } from '@cassiopeia/env'
+import { partitionOfKey } from '@cassiopeia/placement'
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  cellKey,
+  errorToWire,
+  isHomeIn,
+  KeySet,
+  keyspaceNumber,
+  precedenceOf,
+  type Scheme,
+  type StampText,
+  stampText,
+} from '@cassiopeia/protocol'
+import type { CellStore } from '@cassiopeia/storage'
+import type { PeerCalls } from '../../../base/transport/peer-calls'
+import type { PeerLink } from '../../../base/transport/peer-link'
+import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../../cluster/topology/row-levels'
+import type { Hints } from '../../hints/hints'
+import type { PaxosTuning } from '../common/paxos-tuning'
+import type { Task } from '../operations/advance'
+import type { HomeElectors } from '../proposer/electorate'
+import { Turns } from '../proposer/turns'
+import type { StepSender } from '../steps/step-sender'
+import { TripTimes } from '../steps/trip-times'
+import { CellSpreader } from './cell-spreader'
+import { DecidedCells } from './decided-cells'
+import {
+  changedIn,
+  type ForwardedMethod,
+  type HomeAnswer,
+  type HomeCall,
+  type Luggage,
+  parseHomeAnswer,
+  parseHomeCall,
+} from './home-call'
+import {
+  countsOutside,
+  electorsOf,
+  outsideQuorumOf,
+  quorumAmong,
+  reachesOutside,
+} from './home-replicas'
+import { OutsideReplicas } from './outside-replicas'
+import { PlainGuard } from './plain-guard'
+
+/**
+ * Atomic operations in a cluster with datacenters. Only the home takes part in rounds
+ * (`home-replicas`), and the other replicas get decided cells (`cell-spreader`). These replicas
+ * acknowledge plain writes that the home has not seen yet, and answer reads without it. Three rules
+ * keep the two kinds of operations in order for their clients:
+ *
+ * 1. Before an atomic operation, its node reads the keys at the client's level, and sends the
+ *    newest plain cells along. The home applies each as if it had come in time, if it is above the
+ *    key's precedence (`Task.plain`). Otherwise `SET` and then `EXPIRE` would find no key.
+ * 2. The decided cells come back with the answer, and are stored at the client's level before the
+ *    client gets it. Otherwise `GET` after `INCR` would return the old number.
+ * 3. A replica outside the home refuses an atomic cell that would hide its plain one
+ *    (`plain-guard`). Otherwise a refused `SETNX` of any other client would undo the write.
+ *
+ * A node outside the home forwards an operation whole (`home-call`), so it crosses the long link
+ * once. An operation that is a function of this node cannot travel. The node then runs the rounds
+ * itself, under the same rules, and each phase crosses the link.
+ *
+ * @see docs/internals/datacenters.md
+ */
+
+/** The methods of `SerialService` that run rounds and looks. */
+interface Rounds {
+  run(
+    key: Buffer,
+    operation: Task['run'],
+    deadlineMs: number,
+    options: { readonly mayRepeat: boolean } | { readonly plain: Buffer },
+  ): Promise<unknown>
+  lookUpCell(
+    key: Buffer,
+    deadlineMs: number,
+  ): Promise<{ readonly cell: Buffer | undefined } | undefined>
+  leaderOf(key: Buffer): PeerLink | undefined
+  meetingNodeFor(place: Place): PeerLink | undefined
+  newToken(): StampText
+}
+
+export interface HomeParts {
+  readonly serial: Rounds
+  readonly view: () => ClusterView
+  readonly store: CellStore
+  readonly sender: Pick<StepSender, 'acceptorAt'>
+  readonly calls: Pick<PeerCalls, 'call'>
+  readonly hints: Pick<Hints, 'keep'>
+  readonly counters: { forwardedHome: number }
+  readonly timers: Timers
+  readonly time: { readonly nowMs: number; refresh(): number }
+  readonly tuning: PaxosTuning
+}
+
+/** An atomic operation, as far as the rules concern it. */
+export interface Visit<Result> {
+  readonly keys: readonly Buffer[]
+  /** The keyspace in which a script without declared keys runs. By default 0. */
+  readonly keyspaceId?: number | undefined
+  /** The client's level for plain requests. LOCAL_QUORUM if it is unknown. */
+  readonly level?: ConsistencyCode | undefined
+  /** A plain request has become this operation, and keeps the promises of any level. */
+  readonly isPlain?: boolean
+  readonly deadlineMs: number
+  /** An earlier attempt may have taken effect. */
+  readonly isRepeat?: boolean | undefined
+  /** Returns the keys that it has changed, which may be more than `keys`. */
+  readonly changedBy?: ((result: Result) => Iterable<Buffer>) | undefined
+  /** Another node may run the rounds, so cells that this one sees meanwhile may be older. */
+  readonly mayRunElsewhere?: boolean
+}
+
+/** Says whose home an operation needs. */
+export type Place = Pick<Visit<unknown>, 'keys' | 'keyspaceId'>
+
+/** Cells beyond this size travel in calls of their own, so that each message fits into a frame. */
+const CELL_BYTES_MAX = 1024 * 1024
+/** At most this many plain cells are taken to the home by rule 3 at a time. */
+const RESCUES_MAX = 1_024
+/**
+ * Operations that wait for another datacenter do not count at the `RequestGate`, or a cut that is
+ * not noticed yet would stop local requests. These limits bound them instead.
+ */
+const VISITS_MAX = 4_096
+const SENT_BYTES_MAX = 32 * 1024 * 1024
+/** Rule 2 fetches this many cells of an operation at a time, if the answer has not brought them. */
+const FETCHES_MAX = 16
+const RESCUE_MS = 5_000
+const MAP_POLL_MS = 10
+
+/** See the top of this file. */
+export class Home {
+  readonly trips: TripTimes = new TripTimes()
+  readonly turns: Turns
+  readonly guard: PlainGuard
+  readonly spreader: CellSpreader
+  readonly decided = new DecidedCells()
+  private readonly outside: OutsideReplicas
+  /** The keys that rule 3 is taking to the home, as latin1. */
+  private readonly rescuing = new KeySet()
+  /** The transactions that wait for an earlier one of their line. */
+  queued = 0
+  private visits = 0
+  private sentBytes = 0
+  private closed = false
+
+  constructor(private readonly parts: HomeParts) {
+    const { view, store, sender, hints, timers, time, tuning } = parts
+    const acceptorAt = (view: ClusterView, seat: number) => sender.acceptorAt(view, seat)
+    this.turns = new Turns({
+      isWide: (key) => this.isWide(key),
+      giverFor: (keys) => parts.serial.meetingNodeFor({ keys }),
+      isLive: (nodeId) => view().isLive(view().seatOf(nodeId)),
+      newId: () => parts.serial.newToken(),
+      tripMs: () => this.trips.longestMs(view()),
+      calls: parts.calls,
+      timers,
+      time,
+    })
+    this.spreader = new CellSpreader({ view, acceptorAt, hints, timers, time, tuning })
+    this.outside = new OutsideReplicas({
+      view,
+      acceptorAt,
+      decideAgain: (key, deadlineMs) => this.decideAgain(key, deadlineMs),
+      timers,
+      time,
+      isClosed: () => this.closed,
+    })
+    this.guard = new PlainGuard({
+      store,
+      covers: (partition) => countsOutside(view().rowOf(partition).scheme, view().ownDatacenter),
+      onKept: (plain) => timers.soon(() => void this.rescue(plain)),
+    })
+  }
+
+  /** The number of operations and cells that are on their way. */
+  get inFlight(): number {
+    return this.visits + this.spreader.size
+  }
+
+  /** The number of clients' operations that wait for another datacenter. */
+  get waiting(): number {
+    return this.visits + this.queued
+  }
+
+  /** Whether this node is outside the home of a key. */
+  isAway(key: Buffer): boolean {
+    return !isHomeIn(this.rowOf(key).scheme, this.parts.view().ownDatacenter)
+  }
+
+  /** Like `isAway`. A script without declared keys is judged by its keyspace. */
+  isAnyAway(place: Place): boolean {
+    return place.keys.length === 0
+      ? !isHomeIn(this.schemeOf(place), this.parts.view().ownDatacenter)
+      : place.keys.some((key) => this.isAway(key))
+  }
+
+  /** Whether none of the keys is at home in this node's datacenter. */
+  areAllAway(place: Place): boolean {
+    return this.isAnyAway(place) && place.keys.every((key) => this.isAway(key))
+  }
+
+  /** Returns the scheme of the lowest key; without keys, one of the keyspace. */
+  schemeOf({ keys, keyspaceId = 0 }: Place): Scheme | undefined {
+    if (keys.length > 0) return this.rowOf(lowestOf(keys)).scheme
+    const view = this.parts.view()
+    return view.rowOf(keyspaceNumber(keyspaceId) << view.table.partitionBits).scheme
+  }
+
+  /** Whether the home of a key has several datacenters. */
+  isWide(key: Buffer): boolean {
+    return (this.rowOf(key).scheme?.filter(({ isHome }) => isHome).length ?? 0) > 1
+  }
+
+  /**
+   * Returns the other node that should carry out a change of these keys: the leader of the lowest.
+   * In a wide home that holds even without contention. A few rounds that collide there take as long
+   * as a client waits.
+   */
+  leaderFor(keys: readonly Buffer[]): PeerLink | undefined {
+    if (keys.length === 0) return undefined
+    const lowest = lowestOf(keys)
+    const isFar = this.isWide(lowest) || this.areAllAway({ keys })
+    return isFar ? this.parts.serial.leaderOf(lowest) : undefined
+  }
+
+  /** Whether this node takes part in the rounds of a partition. */
+  isElector(view: ClusterView, partition: number): boolean {
+    const row = view.rowOf(partition)
+    return seatsAmong(row, electorsOf(view, row)).includes(view.ownIndex)
+  }
+
+  /** @param level Its replicas are added to those of rounds, and its quorum is returned. */
+  electorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeElectors {
+    const row = view.rowOf(partition)
+    const { joint } = quorumOf(row, level)
+    const seats = seatsAmong(row, electorsOf(view, row) | joint.replicas)
+    const quorum = quorumAmong(row, joint, seats)
+    const onDecided = (cell: Buffer, parent: StampText) => {
+      if (seats.length < row.targets.length) this.spreader.add(partition, cell, parent)
+    }
+    if (!seats.some((seat) => view.isRemote(seat))) return { seats, quorum, onDecided }
+    const tripMs = this.trips.quorumMs(view, seats, quorum)
+    const tripMsOf = (seat: number) => this.trips.tripMs(view, seat)
+    return { seats, quorum, onDecided, far: { tripMs, tripMsOf } }
+  }
+
+  /** Whether a level needs replicas of a key that take no part in rounds. */
+  reachesOutside(key: Buffer, level: ConsistencyCode): boolean {
+    return outsideQuorumOf(this.parts.view(), this.rowOf(key), level) !== undefined
+  }
+
+  /** See `OutsideReplicas`. Never rejects. */
+  hasAtomicChange(key: Buffer, since: StampText, deadlineMs: number): Promise<boolean> {
+    return this.outside.hasAtomicChange(key, since, deadlineMs)
+  }
+
+  /** Runs an operation whose rounds this node coordinates. @throws its errors; CassioError. */
+  run<Result>(visit: Visit<Result>, work: () => Promise<Result>): Promise<Result> {
+    const { keys, changedBy, deadlineMs } = visit
+    const level = levelOf(visit)
+    if (!reachesOutside(level)) return work()
+    const isOutside = (key: Buffer) => this.reachesOutside(key, level)
+    if (keys.some(isOutside)) {
+      return this.visit(visit, (luggage) => this.carryOut(luggage, visit, work))
+    }
+    // Rule 2 also holds for undeclared keys, and if this datacenter has begun to count meanwhile.
+    return work().then(async (result) => {
+      const outside = [...keys, ...(changedBy?.(result) ?? [])].filter(isOutside)
+      if (outside.length > 0) await this.storeDecided(outside, level, deadlineMs).catch(inDoubt)
+      return result
+    })
+  }
+
+  /**
+   * Applies rules 1 and 2 around an operation.
+   * @param travel Has the operation carried out, by `send` or `carryOut`. It is called again if the
+   *   answer says `isMapOld`.
+   * @throws its errors; CassioError.
+   */
+  async visit<Result>(
+    visit: Visit<Result>,
+    travel: (luggage: Luggage) => Promise<HomeAnswer<Result>>,
+  ): Promise<Result> {
+    const { keys, deadlineMs, isRepeat } = visit
+    const level = levelOf(visit)
+    if (this.visits >= VISITS_MAX) throw overloaded(isRepeat)
+    this.visits += 1
+    try {
+      for (let mayBeDone = isRepeat === true; ; mayBeDone = true) {
+        const { epoch } = this.parts.view().map
+        const found = await Promise.all(
+          keys.map((key) => this.outside.newestPlain(key, level, deadlineMs)),
+        ).catch((error) => (mayBeDone ? inDoubt(error) : Promise.reject(error)))
+        const plain = found.filter((cell) => cell !== undefined)
+        const answer = await travel({ plain, keys, epoch, wantsCells: reachesOutside(level) })
+        await this.storeOutside(answer, level, deadlineMs).catch(inDoubt)
+        if (answer.isMapOld !== true) return answer.result
+      }
+    } finally {
+      this.visits -= 1
+    }
+  }
+
+  /**
+   * Sends an operation to a node of the home.
+   * @param bytes Roughly the size of `params`.
+   * @throws CassioError as `PeerCalls.call`.
+   */
+  async send(
+    node: PeerLink,
+    call: Luggage & { readonly method: ForwardedMethod; readonly params: unknown },
+    bytes: number,
+    deadlineMs: number,
+  ): Promise<HomeAnswer> {
+    this.parts.counters.forwardedHome += 1
+    const [along, ahead] = fitting(call.plain, CELL_BYTES_MAX - bytes)
+    if (this.sentBytes >= SENT_BYTES_MAX) throw overloaded(isRepeatIn(call))
+    const allBytes = call.plain.reduce((sum, { length }) => sum + length, bytes)
+    this.sentBytes += allBytes
+    try {
+      for (const cell of ahead) await this.ask(node, onlyPlain(cell), deadlineMs)
+      return await this.ask(node, { ...call, plain: along }, deadlineMs)
+    } finally {
+      this.sentBytes -= allBytes
+    }
+  }
+
+  /** Runs an operation between the home's parts of rules 1 and 2. */
+  async carryOut<Result>(
+    { plain, keys, wantsCells, epoch }: Luggage,
+    { deadlineMs, isRepeat, changedBy, mayRunElsewhere = false }: Omit<Visit<Result>, 'keys'>,
+    work: () => Promise<Result>,
+  ): Promise<HomeAnswer<Result>> {
+    // By a later map, the client's datacenter may count, and have writes that were not read.
+    if (wantsCells && this.versionOf(keys) > epoch) {
+      const version = this.versionOf(keys)
+      return { result: null as Result, cells: [], left: [], version, isMapOld: true }
+    }
+    await Promise.all(plain.map((cell) => this.applyPlain(cell, deadlineMs))).catch((error) => {
+      // The outcome of an earlier write says nothing about this operation.
+      const applied = isRepeat === true ? 'unknown' : 'none'
+      throw new CassioError(error.code, error.message, { causes: error.causes, applied })
+    })
+    const [result, seen] = await this.decided.during(wantsCells ? keys : [], work)
+    const known = new KeySet(keys.map((key) => key.toString('latin1')))
+    const changed = wantsCells ? [...(changedBy?.(result) ?? [])] : []
+    const more = changed.filter((key) => !known.has(key.toString('latin1')))
+    const cells = await Promise.all([
+      ...seen.map(({ key, isSeen, cell }) =>
+        isSeen && !mayRunElsewhere ? cell : this.decidedCell(key, deadlineMs),
+      ),
+      ...more.map((key) => this.decidedCell(key, deadlineMs)),
+    ]).catch(inDoubt)
+    const version = this.versionOf([...keys, ...more])
+    return { result, cells: cells.filter((cell) => cell !== undefined), left: [], version }
+  }
+
+  /**
+   * Serves the call 'at-home'.
+   * @param answer Serves the call that it carries.
+   * @param nextNode Returns the node that should serve it instead, because its keys are contended.
+   */
+  async answer(
+    params: unknown,
+    deadlineMs: number,
+    answer: (method: ForwardedMethod, params: unknown) => Promise<unknown>,
+    nextNode: (keys: readonly Buffer[]) => PeerLink | undefined,
+  ): Promise<HomeAnswer> {
+    const call = parseHomeCall(params)
+    const { method } = call
+    const mayPass = call.isPassedOn !== true && (method === 'resp' || method === 'transaction')
+    const next = mayPass ? nextNode(call.keys) : undefined
+    if (next !== undefined) return this.ask(next, { ...call, isPassedOn: true }, deadlineMs)
+    const work = async () => (method === undefined ? null : answer(method, call.params))
+    const isRepeat = isRepeatIn(call)
+    const done = await this.carryOut(call, { deadlineMs, isRepeat, changedBy: changedIn }, work)
+    const [cells, left] = fitting(done.cells, CELL_BYTES_MAX)
+    return { ...done, cells, left: left.map((cell) => cellKey(cell, 0)) }
+  }
+
+  /**
+   * Returns a cell of a key that is decided, and no older than any that was decided before.
+   * Undefined if the key has none. @throws CassioError as `SerialService.run`.
+   */
+  private async decidedCell(key: Buffer, deadlineMs: number): Promise<Buffer | undefined> {
+    const agreed = await this.parts.serial.lookUpCell(key, deadlineMs)
+    return agreed === undefined ? this.decideAgain(key, deadlineMs) : agreed.cell
+  }
+
+  close(): void {
+    this.closed = true
+    this.turns.close()
+    this.spreader.close()
+  }
+
+  /**
+   * Runs an empty round, which finishes an open one, and returns its cell.
+   * @throws CassioError as `SerialService.run`.
+   */
+  async decideAgain(key: Buffer, deadlineMs: number): Promise<Buffer> {
+    const options = { mayRepeat: true, comesBack: false, seesLocks: true }
+    const work = () => this.parts.serial.run(key, () => ({ result: null }), deadlineMs, options)
+    const [, [seen]] = await this.decided.during([key], work)
+    if (seen!.newest !== undefined) return seen!.newest
+    throw new CassioError('CASSIO_OVERLOADED', 'a transaction must end before the key is written')
+  }
+
+  /** The home's part of rule 1. Usually the write itself has arrived first. */
+  private async applyPlain(plain: Buffer, deadlineMs: number): Promise<void> {
+    const { serial } = this.parts
+    const key = cellKey(plain, 0)
+    const stamp = stampText(plain, CELL_STAMP_AT)
+    const agreed = (await serial.lookUpCell(key, deadlineMs))?.cell
+    if (agreed !== undefined && precedenceOf(agreed, 0) >= stamp) return
+    await serial.run(key, () => ({ result: null }), deadlineMs, { plain })
+  }
+
+  /** This node's part of rule 2. */
+  private async storeOutside(answer: HomeAnswer, level: ConsistencyCode, deadlineMs: number) {
+    if (!reachesOutside(level)) return
+    const { view, timers, time } = this.parts
+    // By the home's map, this datacenter may have begun to count.
+    while (view().map.epoch < answer.version) {
+      if (this.closed || time.refresh() >= deadlineMs) {
+        throw new CassioError('CASSIO_TIMEOUT', "this node does not have the home's map yet")
+      }
+      await sleep(timers, MAP_POLL_MS)
+    }
+    await Promise.all(answer.cells.map((cell) => this.outside.store(cell, level, deadlineMs)))
+    await this.storeDecided(answer.left, level, deadlineMs)
+  }
+
+  /** Fetches decided cells from the home, and stores them at a level. */
+  private async storeDecided(keys: readonly Buffer[], level: ConsistencyCode, deadlineMs: number) {
+    const [error] = await forEachLimited(keys.values(), FETCHES_MAX, async (key) => {
+      const cell = await this.decidedCell(key, deadlineMs)
+      if (cell !== undefined) await this.outside.store(cell, level, deadlineMs)
+    })
+    if (error !== undefined) throw error
+  }
+
+  /** The second half of rule 3. If it fails, the next hint or comparison meets the cell again. */
+  private async rescue(plain: Buffer): Promise<void> {
+    const { serial, time } = this.parts
+    const key = cellKey(plain, 0)
+    const name = key.toString('latin1')
+    if (this.closed || this.rescuing.has(name) || this.rescuing.size >= RESCUES_MAX) return
+    this.rescuing.add(name)
+    const deadlineMs = time.refresh() + RESCUE_MS
+    const leader = serial.leaderOf(key)
+    const taken = leader
+      ? this.ask(leader, onlyPlain(plain), deadlineMs)
+      : this.applyPlain(plain, deadlineMs)
+    await taken.catch(() => {})
+    this.rescuing.delete(name)
+  }
+
+  private async ask(node: PeerLink, call: HomeCall, deadlineMs: number): Promise<HomeAnswer> {
+    const { calls, time } = this.parts
+    const leftMs = Math.max(1, deadlineMs - time.refresh())
+    return parseHomeAnswer(await calls.call(node, 'at-home', call, leftMs))
+  }
+
+  private versionOf(keys: readonly Buffer[]): number {
+    return keys.reduce((highest, key) => Math.max(highest, this.rowOf(key).version), 0)
+  }
+
+  private rowOf(key: Buffer): Row {
+    const view = this.parts.view()
+    return view.rowOf(partitionOfKey(key, view.table.partitionBits))
+  }
+}
+
+/**
+ * Returns the level of rules 1 and 2. Reads and writes at EACH_QUORUM include the home, so their
+ * clients need neither, and their atomic operations go on while another datacenter is down.
+ */
+function levelOf({ level, isPlain }: Pick<Visit<unknown>, 'level' | 'isPlain'>): ConsistencyCode {
+  const { LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
+  if (level === undefined) return LOCAL_QUORUM
+  return isPlain === true || level === LOCAL_QUORUM || level === LOCAL_ONE ? level : QUORUM
+}
+
+function lowestOf(keys: readonly Buffer[]): Buffer {
+  return keys.reduce((low, key) => (key.compare(low) < 0 ? key : low))
+}
+
+function isRepeatIn({ params }: HomeCall): boolean {
+  return (params as { readonly isRepeat?: unknown } | undefined)?.isRepeat === true
+}
+
+function overloaded(isRepeat: boolean | undefined): CassioError {
+  const applied = isRepeat === true ? 'unknown' : 'none'
+  return new CassioError('CASSIO_OVERLOADED', 'too many operations wait for the home', { applied })
+}
+
+function onlyPlain(cell: Buffer): HomeCall {
+  return { plain: [cell], keys: [], wantsCells: false, epoch: 0 }
+}
+
+/** Returns the cells that fit into a number of bytes, and the others. */
+function fitting(cells: readonly Buffer[], bytesMax: number): [Buffer[], Buffer[]] {
+  const parted: [Buffer[], Buffer[]] = [[], []]
+  let bytes = 0
+  for (const cell of cells) {
+    const fits = bytes + cell.length <= bytesMax
+    if (fits) bytes += cell.length
+    parted[fits ? 0 : 1].push(cell)
+  }
+  return parted
+}
+
+function inDoubt(error: CassioError): never {
+  throw new CassioError(error.code, error.message, { ...errorToWire(error), applied: 'unknown' })
+}

@@ -1,0 +1,142 @@
+import { backoffMs, sleep, type Timers, within } from '@cassiopeia/env'
+import { partitionOfKey } from '@cassiopeia/placement'
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  cellKey,
+  isSerial,
+  type NodeCause,
+  precedenceOf,
+  type StampText,
+  stampText,
+  versionOf,
+} from '@cassiopeia/protocol'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../../cluster/topology/row-levels'
+import { askQuorum } from '../proposer/phase'
+import { newestOf } from '../proposer/round'
+import { type Acceptor, askReplica, Step, StepKind, stepWith } from '../steps/step'
+import { outsideQuorumOf, quorumAmong } from './home-replicas'
+
+/** The pause between two attempts begins at the first value, and doubles up to the second. */
+const REST_MS_MIN = 2
+const REST_MS_MAX = 64
+/** Errors of replicas that another attempt may not meet. */
+const TRANSIENT: ReadonlySet<string> = new Set(['CASSIO_STALE_MAP', 'CASSIO_OVERLOADED'])
+
+export interface OutsideReplicasParts {
+  readonly view: () => ClusterView
+  readonly acceptorAt: (view: ClusterView, seat: number) => Acceptor
+  /** Returns a cell of the key that has just been decided. @throws CassioError. */
+  readonly decideAgain: (key: Buffer, deadlineMs: number) => Promise<Buffer>
+  readonly timers: Timers
+  readonly time: { refresh(): number }
+  readonly isClosed: () => boolean
+}
+
+/** Reads and writes the replicas that a client's level requires outside the home. */
+export class OutsideReplicas {
+  constructor(private readonly parts: OutsideReplicasParts) {}
+
+  /**
+   * Rule 1: returns the newest plain cell of a key at a level. An atomic cell with a higher stamp
+   * does not replace it, because that one may have the older value.
+   * @throws CassioError CASSIO_UNAVAILABLE.
+   */
+  async newestPlain(
+    key: Buffer,
+    level: ConsistencyCode,
+    deadlineMs: number,
+  ): Promise<Buffer | undefined> {
+    const plain: Buffer[] = []
+    const causes = await this.askUntilMet(key, level, deadlineMs, async (peer, look) => {
+      const { cell } = await askReplica(peer, look)
+      if (cell !== undefined && !isSerial(cell, 0)) plain.push(cell)
+    })
+    if (causes === undefined) return newestOf(plain)
+    const message = 'too few of the replicas outside the home have answered for this level'
+    const advice = 'At QUORUM, atomic operations need only the home.'
+    throw new CassioError('CASSIO_UNAVAILABLE', message, { causes, advice })
+  }
+
+  /** Whether a local quorum shows an atomic cell whose last change is not before a stamp. */
+  async hasAtomicChange(key: Buffer, since: StampText, deadlineMs: number): Promise<boolean> {
+    let isFound = false
+    await this.askUntilMet(key, ConsistencyLevel.LOCAL_QUORUM, deadlineMs, async (peer, look) => {
+      const { cell } = await askReplica(peer, look)
+      isFound ||= cell !== undefined && isSerial(cell, 0) && precedenceOf(cell, 0) >= since
+    })
+    return isFound
+  }
+
+  /**
+   * Rule 2: resolves once the replicas of a level have a decided cell, or a later value.
+   * @throws CassioError CASSIO_TIMEOUT, with an unknown outcome.
+   */
+  async store(cell: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<void> {
+    const key = cellKey(cell, 0)
+    let causes = await this.offer(cell, level, deadlineMs)
+    if (causes?.some(({ code }) => code === 'CASSIO_STAMP_OLD')) {
+      const fresh = await this.parts.decideAgain(key, deadlineMs).catch(() => undefined)
+      if (fresh !== undefined) causes = await this.offer(fresh, level, deadlineMs)
+    }
+    if (causes === undefined) return
+    const message = 'the home has decided, but too few replicas outside it have the result'
+    throw new CassioError('CASSIO_TIMEOUT', message, { causes, applied: 'unknown' })
+  }
+
+  private offer(cell: Buffer, level: ConsistencyCode, deadlineMs: number) {
+    return this.askUntilMet(cellKey(cell, 0), level, deadlineMs, async (peer, look) => {
+      const accept = stepWith(StepKind.accept, look, cell)
+      let refusal: unknown
+      try {
+        if ((await askReplica(peer, accept)).above === undefined) return
+      } catch (error) {
+        refusal = error
+      }
+      const held = (await askReplica(peer, look)).cell
+      if (held !== undefined && isAtLeastAsNew(held, cell)) return
+      const message = `a repair cutoff or a promise is above ${stampText(cell, CELL_STAMP_AT)}`
+      throw refusal ?? new CassioError('CASSIO_STAMP_OLD', message)
+    })
+  }
+
+  /** @returns undefined once enough replicas have agreed; otherwise why the others have not. */
+  private async askUntilMet(
+    key: Buffer,
+    level: ConsistencyCode,
+    deadlineMs: number,
+    question: (peer: Acceptor, look: Step) => Promise<void>,
+  ): Promise<readonly NodeCause[] | undefined> {
+    const { timers, time, acceptorAt } = this.parts
+    const leftMs = () => Math.max(0, deadlineMs - time.refresh())
+    for (let attempts = 0; ; attempts += 1) {
+      const view = this.parts.view()
+      const partition = partitionOfKey(key, view.table.partitionBits)
+      const row = view.rowOf(partition)
+      const outside = outsideQuorumOf(view, row, level)
+      if (outside === undefined) return undefined
+      const seats = seatsAmong(row, outside.replicas)
+      const replicas = seats.map((seat) => acceptorAt(view, seat))
+      const look = new Step(StepKind.look, view.map.epoch, partition, key)
+      const asked = { replicas, quorum: quorumAmong(row, outside, seats) }
+      const verdict = await within(
+        timers,
+        leftMs(),
+        askQuorum(asked, (peer) => question(peer, look)),
+      )
+      if (verdict?.isReached === true) return undefined
+      const causes = verdict?.causes ?? []
+      const isTransient = causes.some(({ code }) => TRANSIENT.has(code))
+      if (!isTransient || leftMs() === 0 || this.parts.isClosed()) return causes
+      await sleep(timers, Math.min(leftMs(), backoffMs(attempts, REST_MS_MIN, REST_MS_MAX)))
+    }
+  }
+}
+
+/** A plain write to which `cell` yields is the newer one, although its version is lower. */
+function isAtLeastAsNew(held: Buffer, cell: Buffer): boolean {
+  return versionOf(held, 0) >= versionOf(cell, 0) || precedenceOf(held, 0) > precedenceOf(cell, 0)
+}

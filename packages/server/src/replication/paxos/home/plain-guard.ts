@@ -1,0 +1,103 @@
+import { type CassioError, cellKey, cellSize, isSerial } from '@cassiopeia/protocol'
+import type { CellStore, ReadSink } from '@cassiopeia/storage'
+import { hides } from '../../replica/hides'
+import type { CellGuard } from '../../replica/local-replica'
+
+/**
+ * Rule 3: a replica outside the home refuses an atomic cell that would hide its plain one.
+ *
+ * A round writes its key again under a new stamp, even if nothing has changed. If it has missed a
+ * write at LOCAL_QUORUM that was still on its way to the home, its cell has the old value and the
+ * higher stamp. Taking it would undo a write that this datacenter has acknowledged. So the replica
+ * keeps its cell, and takes it to the home (rule 1), from where a cell with that value comes back.
+ */
+
+/** If plain writes have interrupted this many reads of a key, its atomic cell must come again. */
+const READS_MAX = 4
+
+export interface PlainGuardParts {
+  readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled'>
+  /** See `CellGuard`. */
+  readonly covers: (partition: number) => boolean
+  /** Gets a copy of each plain cell that has kept an atomic one out. */
+  readonly onKept: (plain: Buffer) => void
+}
+
+/** Checks atomic cells against this node's store. */
+export class PlainGuard implements CellGuard {
+  /** By hash: the checks that wait for a read, and the plain cells that have come meanwhile. */
+  private readonly reading = new Map<number, { checks: number; arrivals: number }>()
+
+  constructor(private readonly parts: PlainGuardParts) {}
+
+  covers(partition: number): boolean {
+    return this.parts.covers(partition)
+  }
+
+  judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown' {
+    const { store } = this.parts
+    if (!isSerial(cell, at)) {
+      const reading = this.reading.get(hash)
+      if (reading !== undefined) reading.arrivals += 1
+      return 'free'
+    }
+    if (!this.covers(partition)) return 'free'
+    if (store.isPending(hash)) return 'unknown'
+    let verdict: ReturnType<CellGuard['judge']> = 'unknown'
+    const sink: ReadSink = {
+      onRead: (_token, held, heldAt) => {
+        verdict = this.keeps(cell, at, held, heldAt) ? 'hides' : 'free'
+      },
+      onReadFailed() {},
+    }
+    const key = cellKey(cell, at)
+    store.readNow(key, 0, key.length, partition, hash, sink, 0)
+    return verdict
+  }
+
+  async judgeLater(
+    cell: Buffer,
+    partition: number,
+    hash: number,
+    onVerdict: (verdict: 'free' | 'hides' | 'unknown') => void,
+  ): Promise<void> {
+    const { store } = this.parts
+    const reading = this.reading.get(hash) ?? { checks: 0, arrivals: 0 }
+    this.reading.set(hash, reading)
+    reading.checks += 1
+    let verdict: ReturnType<CellGuard['judge']> = 'unknown'
+    for (let reads = 0; reads < READS_MAX && verdict === 'unknown'; reads += 1) {
+      const { arrivals } = reading
+      try {
+        if (store.isPending(hash)) await store.settled()
+        const isKept = await this.readAndCompare(cell, partition, hash)
+        if (isKept) verdict = 'hides'
+        else if (arrivals === reading.arrivals) verdict = 'free'
+      } catch (error) {
+        // A damaged cell cannot be returned by any read, and repair must be able to replace it.
+        if ((error as CassioError).code === 'CASSIO_CORRUPT') verdict = 'free'
+        break
+      }
+    }
+    reading.checks -= 1
+    if (reading.checks === 0) this.reading.delete(hash)
+    onVerdict(verdict)
+  }
+
+  private readAndCompare(cell: Buffer, partition: number, hash: number): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const sink: ReadSink = {
+        onRead: (_token, held, heldAt) => resolve(this.keeps(cell, 0, held, heldAt)),
+        onReadFailed: (_token, error) => reject(error),
+      }
+      const key = cellKey(cell, 0)
+      this.parts.store.read(key, 0, key.length, partition, hash, sink, 0)
+    })
+  }
+
+  private keeps(cell: Buffer, at: number, held: Buffer | undefined, heldAt: number): boolean {
+    if (held === undefined || !hides(cell, at, held, heldAt)) return false
+    this.parts.onKept(Buffer.from(held.subarray(heldAt, heldAt + cellSize(held, heldAt))))
+    return true
+  }
+}

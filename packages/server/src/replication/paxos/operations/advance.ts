@@ -1,0 +1,545 @@
+import {
+  CELL_STAMP_AT,
+  CellFlag,
+  cellExpiryMs,
+  cellFlags,
+  cellKind,
+  cellValue,
+  type DoneOperation,
+  invariant,
+  isExpired,
+  isLocked,
+  isSerial,
+  isTombstone,
+  type KeyLock,
+  type KeyOwner,
+  type Moment,
+  makeSerialCell,
+  momentOf,
+  NEVER,
+  NO_STAMP,
+  ownerAfter,
+  pack,
+  RESULT_BYTES_MAX,
+  type SerialAnswer,
+  type SerialRecord,
+  type StampText,
+  type StoredValue,
+  serialRecordOf,
+  serialStateOf,
+  stampText,
+  unpack,
+} from '@cassiopeia/protocol'
+import type { ElementSession } from '../../headers/element-session'
+import { isLater } from '../../replica/promises'
+
+/**
+ * Carries out the operations of a round on the newest cell of a key, and builds the next cell. For
+ * each operation, in order:
+ *
+ * 1. If another transaction has locked the key, the operation waits.
+ * 2. If the cell's record lists the operation already, the recorded result is returned. So an
+ *    operation that is repeated takes effect once.
+ * 3. If the operation is a repeat, and the record no longer goes back to its first attempt, it is
+ *    unknown whether it was done. It is not run, because a second run could not be undone.
+ * 4. Otherwise it runs on the value that the operations before it have left, and gets a stamp of
+ *    its own. An operation that throws changes nothing.
+ *
+ * The next cell has the value, the lock, the fence and the record. Its stamp is the ballot. It must
+ * be written even if no operation has changed anything: perhaps only a minority of the replicas has
+ * the newest cell, and what was read from it must not disappear.
+ */
+
+/** A transaction's lock on a key, as an operation finds it. */
+export interface HeldLock extends KeyLock {
+  /**
+   * A minority of the replicas has taken a plain write since the lock. It is ordered after the
+   * transaction.
+   */
+  readonly isOverwritten: boolean
+}
+
+/** The state in which an operation finds its key. */
+export interface KeyState {
+  readonly value: StoredValue | undefined
+  /** The stamp of the last change. No other version of the key has the same one. */
+  readonly changed: StampText
+  /** The highest fencing token of any write so far. */
+  readonly fence: Moment
+  readonly owner?: KeyOwner | undefined
+  /** See `SerialRecord`. */
+  readonly precedence?: StampText | undefined
+  /** Only operations of transactions find a lock: others wait until it is gone. */
+  readonly lock?: HeldLock | undefined
+}
+
+/** The effect of an operation on its key. */
+export interface Effect {
+  /** Undefined: the value stays as it is; null: the key is deleted. */
+  readonly next?: StoredValue | null
+  /** `next` is another encoding of the same value, so the key keeps its version. */
+  readonly isSilent?: boolean
+  /** Plain data, returned to the caller. */
+  readonly result: unknown
+  /**
+   * Keep the result even if nothing has changed, so that a repeated request gets the same answer.
+   */
+  readonly isKept?: boolean
+  /**
+   * The operation changes nothing because its change is already there. That change is acknowledged
+   * only now.
+   */
+  readonly isDoneBefore?: boolean
+  /**
+   * The write's fencing token, if it has one. Only a plain write lowers the one that it found.
+   * Without `next`, it raises the key's fence, and the key keeps its version.
+   */
+  readonly fence?: Moment
+  /** The owner of `next`. By default it is that of `ownerAfter`. */
+  readonly owner?: KeyOwner
+  /**
+   * No client has asked for this change now, so it yields to every plain write that would have
+   * replaced the value before it, also to one that is still in another datacenter.
+   */
+  readonly yields?: boolean
+  /** Undefined: the lock stays as it is; null: the key is unlocked. */
+  readonly lock?: KeyLock | null
+}
+
+export interface Task {
+  /**
+   * The names of the operation, the same in each attempt. A plain write has one for each stamp that
+   * it has tried.
+   */
+  readonly tokens: readonly StampText[]
+  /** This node has chosen the name, and no other knows it. See `KeyQueue.takeBefore`. */
+  readonly isNamedHere?: boolean | undefined
+  /** The operation may have taken effect already. */
+  readonly isRepeat: boolean
+  /** A client may repeat it through another node, so its result is kept with the key. */
+  readonly isNamed: boolean
+  /** Whether running the operation twice does no harm. */
+  readonly mayRepeat: boolean
+  /**
+   * A plain write. If `isRepeat` is set, the stamp of its first attempt is unknown. It runs again
+   * if only plain writes have changed the key since. If an atomic operation has run on top of one
+   * of these, that one may have been this write, so it must not run again.
+   */
+  readonly isPlain?: boolean | undefined
+  /** The result of each attempt, by the moment of the ballot that the attempt had. */
+  readonly results: Map<Moment, unknown>
+  /** The operation belongs to a transaction, or ends one, so it does not wait for locks. */
+  readonly seesLocks?: boolean | undefined
+  /** The operation's transaction. The operation waits only for locks of other transactions. */
+  readonly transaction?: StampText | undefined
+  /**
+   * The same node will write the key again soon, so replicas promise the next ballot with this one.
+   * False: this operation is no reason for such a promise, even on a busy key.
+   */
+  readonly comesBack?: boolean | undefined
+  /**
+   * The result if it is no longer known whether the operation was done. Undefined: that is an
+   * error.
+   */
+  readonly ifForgotten?: unknown
+  /**
+   * A plain cell from outside the home. If its stamp is above the key's precedence, it takes effect
+   * in place of `run`, as if it had arrived in time. The task's name must be later than its stamp.
+   */
+  readonly plain?: Buffer | undefined
+  /**
+   * @param stamp The stamp that a change will get.
+   * @param elements Opens large collections. If it has guessed wrong, the operation runs again.
+   * @throws Error if the operation cannot run on this state. Nothing changes then.
+   */
+  run(keyState: KeyState, stamp: StampText, elements?: ElementSession): Effect
+}
+
+/**
+ * 'unknown': the operation may have taken effect earlier, which is no longer known, so it was not
+ * run. 'locked': it must wait for a transaction.
+ */
+export type TaskOutcome =
+  | { readonly state: 'locked' }
+  | { readonly state: 'done'; readonly result: unknown }
+  | { readonly state: 'refused'; readonly error: Error }
+  | { readonly state: 'unknown' }
+
+/** A key's record lists at most this many operations, for `REMEMBERED_MS`. */
+export const REMEMBERED_MAX = 64
+/** The node that coordinates a key remembers this many of its operations (see `Histories`). */
+const HISTORY_MAX = 1_024
+const REMEMBERED_MS = 60_000
+const MS_DIGITS = 12
+const NOTHING = Buffer.alloc(0)
+/** The kept result of a plain write has one byte more than others, which marks it. */
+const PLAIN_RESULT_BYTES = 10
+
+export interface Advance {
+  readonly cell: Buffer | undefined
+  readonly outcomes: readonly TaskOutcome[]
+  /** Whether the cell differs from the newest one in more than its stamp. */
+  readonly hasEffect: boolean
+  /** Whether the operations have left a new value. */
+  readonly isChanged?: boolean
+  /** The version stays, but a change in it is acknowledged only now: an earlier round made it. */
+  readonly confirms?: boolean
+  /** The operations of the cell, if its record does not list all that are known. */
+  readonly history?: History | undefined
+}
+
+export interface AdvanceInput {
+  readonly key: Buffer
+  /** Undefined if no replica has a cell. */
+  readonly newest: Buffer | undefined
+  /** Tombstones up to this moment may have been purged. */
+  readonly forgotten: Moment
+  /** The stamp of the next cell. */
+  readonly ballot: Buffer
+  readonly tasks: readonly Task[]
+  /** Values that have expired by then are absent. */
+  readonly wallMs: number
+  /** Called after each operation. Once it returns false, the others get no outcome. */
+  readonly shouldContinue?: (() => boolean) | undefined
+  /** The lock on the key. */
+  readonly held?: HeldLock | undefined
+  /** Operations that the record does not list. Ignored if it belongs to another cell. */
+  readonly history?: History | undefined
+  /** See `Task.run`. */
+  readonly elements?: ElementSession | undefined
+  /** Returns the value to store in place of the one that the operations have changed. */
+  readonly toStored?: ((value: StoredValue) => StoredValue) | undefined
+}
+
+/**
+ * Pure. See the steps at the top of this file.
+ * @returns no cell if nothing may be written, because a transaction has locked the key.
+ */
+export function advance(input: AdvanceInput): Advance {
+  const { key, newest, forgotten, ballot, tasks, wallMs, shouldContinue, held, history } = input
+  const last = stampText(ballot, 0)
+  const at = momentOf(last)
+  invariant(
+    newest === undefined || isLater(ballot, 0, newest, CELL_STAMP_AT),
+    "the moments of a key's cells rise",
+  )
+  const before = recordBefore(newest, forgotten)
+  const known = history !== undefined && belongsTo(history, newest) ? history : before
+  let done = [...known.done]
+  let { since } = known
+  let isAfterPlain = isAllPlain(before)
+  let hasEffect = false
+  let isDoneBefore = false
+  let keyState: KeyState = {
+    value: liveValue(newest, wallMs),
+    changed: before.changed,
+    fence: before.fence,
+    owner: before.owner,
+    precedence: before.precedence,
+    lock: held,
+  }
+  const applyPlain = (plain: Buffer, stamp: StampText): TaskOutcome => {
+    invariant(isLater(ballot, 0, plain, CELL_STAMP_AT), 'a plain cell is older than its round')
+    const record = recordBefore(plain, NEVER)
+    if (record.changed > (keyState.precedence ?? keyState.changed)) {
+      // Watches have seen the change that yields, so the write needs a later version than that.
+      const isBehind = record.changed <= keyState.changed
+      keyState = keyStateOf(plain, wallMs)
+      if (isBehind) keyState = { ...keyState, changed: stamp, precedence: record.changed }
+      // Operations since its stamp have changed nothing, but their results must stay known.
+      done = [...record.done, ...done.filter((each) => each.at > record.since)]
+      if (record.since > since) since = record.since
+      isAfterPlain = isAllPlain({ ...record, since, done })
+      hasEffect = true
+    }
+    return { state: 'done', result: null }
+  }
+  const carryOut = (task: Task, stamp: StampText): TaskOutcome => {
+    if (mustWait(task, keyState)) return { state: 'locked' }
+    if (task.plain !== undefined) return applyPlain(task.plain, stamp)
+    const isNew = !task.isNamed && !task.isRepeat && task.isPlain !== true
+    const earlier = isNew ? undefined : done.find(({ token }) => task.tokens.includes(token))
+    if (earlier !== undefined) {
+      isDoneBefore = true
+      const isOwn = task.results.has(earlier.at)
+      const result = isOwn ? task.results.get(earlier.at) : resultOf(earlier)
+      return { state: 'done', result }
+    }
+    const [first] = task.tokens
+    invariant(task.mayRepeat || momentOf(first!) <= at, 'no operation precedes its name')
+    const isForgotten = momentOf(first!) <= since && !(task.isPlain && isAfterPlain)
+    if (task.isRepeat && !task.mayRepeat && isForgotten) {
+      const { ifForgotten } = task
+      return ifForgotten === undefined
+        ? { state: 'unknown' }
+        : { state: 'done', result: ifForgotten }
+    }
+    // An earlier operation of this round may have left a value that has expired already.
+    const expiryMs = keyState.value?.expiryMs ?? 0
+    if (expiryMs > 0 && expiryMs <= wallMs) keyState = { ...keyState, value: undefined }
+    try {
+      input.elements?.beginOperation()
+      const effect = task.run(keyState, stamp, input.elements)
+      if (effect.isSilent === true) {
+        hasEffect = true
+        keyState = { ...keyState, value: effect.next! }
+        return { state: 'done', result: effect.result }
+      }
+      const { next, result, isKept = false } = effect
+      const lock = lockAfter(keyState, effect)
+      hasEffect ||= next !== undefined || isKept || lock !== keyState.lock
+      isDoneBefore ||= effect.isDoneBefore === true
+      if (next !== undefined) keyState = afterWrite(key, keyState, effect, stamp, lock)
+      else if (lock !== keyState.lock) keyState = { ...keyState, lock }
+      else if (effect.fence !== undefined && effect.fence > keyState.fence) {
+        hasEffect = true
+        keyState = { ...keyState, fence: effect.fence, owner: undefined }
+      }
+      if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
+        done.push({ token: first!, at, result: resultToKeep(task, result, stamp) })
+        task.results.set(at, result)
+        isAfterPlain &&= task.isPlain === true
+      }
+      return { state: 'done', result }
+    } catch (error) {
+      return { state: 'refused', error: error as Error }
+    }
+  }
+  const outcomes: TaskOutcome[] = []
+  for (const task of tasks) {
+    if (outcomes.length > 0 && shouldContinue?.() === false) break
+    outcomes.push(carryOut(task, stampBefore(last, tasks.length - 1 - outcomes.length)))
+  }
+  const { changed, fence, owner, precedence, lock } = keyState
+  const isChanged = keyState.value !== undefined && changed !== before.changed
+  const value = (isChanged && input.toStored?.(keyState.value!)) || keyState.value
+  invariant(hasEffect || changed === before.changed, 'a key without a change keeps its stamp')
+  invariant(hasEffect || (fence === before.fence && lock === held), 'only effects change a key')
+  invariant(owner === undefined || fence !== NEVER, 'only a key with a fence has an owner')
+  invariant(precedence === undefined || momentOf(precedence) <= at, 'a precedence lies in the past')
+  const isWaiting = outcomes.length > 0 && outcomes.every(({ state }) => state === 'locked')
+  // A plain write that has come since the lock must stay above it, so only the operation that ends
+  // the transaction writes the next cell.
+  if (isWaiting || (lock !== undefined && lock === held && held.isOverwritten)) {
+    return { cell: undefined, outcomes, hasEffect: false }
+  }
+  const record = { changed, since, fence, owner, precedence, lock, done }
+  const cell = makeSerialCell({
+    key,
+    value: value?.bytes,
+    kind: value?.kind ?? 0,
+    expiryMs: value?.expiryMs ?? 0,
+    stamp: ballot,
+    record: withoutOld(record, at, REMEMBERED_MAX),
+  })
+  invariant(isLocked(cell, 0) === (lock !== undefined), 'the header of a cell shows its lock')
+  invariant(lock === undefined || !isTombstone(cell, 0), 'storage never drops a locked cell')
+  const whole = done.length > REMEMBERED_MAX ? withoutOld(record, at, HISTORY_MAX) : undefined
+  const confirms = isDoneBefore && changed === before.changed
+  return {
+    cell,
+    outcomes,
+    hasEffect,
+    isChanged,
+    confirms,
+    history: whole && { ...whole, stamp: last },
+  }
+}
+
+/** A key keeps its fence when it is deleted, so that it still refuses older tokens. */
+function afterWrite(
+  key: Buffer,
+  before: KeyState,
+  { next = null, fence: token, owner, yields }: Effect,
+  changed: StampText,
+  lock: HeldLock | undefined,
+): KeyState {
+  return {
+    value: next ?? undefined,
+    changed,
+    fence: token ?? before.fence,
+    owner: owner ?? ownerAfter(key, before, next, token),
+    precedence: yields === true ? (before.precedence ?? before.changed) : undefined,
+    lock,
+  }
+}
+
+/**
+ * Whether a caller may ask later if the operation was done. One that may be repeated is run again
+ * instead, and need not be remembered.
+ */
+function isAskedFor({ isNamed, isPlain, mayRepeat }: Task): boolean {
+  return isNamed || isPlain === true || !mayRepeat
+}
+
+function belongsTo({ stamp }: History, cell: Buffer | undefined): boolean {
+  return cell !== undefined && stampText(cell, CELL_STAMP_AT) === stamp
+}
+
+/**
+ * Returns the stamp of an operation that `others` operations follow in its round. If they shared a
+ * stamp, a read between two of them would see a value with the stamp of the next one, and a later
+ * write on condition of that stamp would wrongly succeed. The stamps differ only in their random
+ * tags, so no stamp of another node lies between them.
+ */
+function stampBefore(last: StampText, others: number): StampText {
+  if (others === 0) return last
+  const at = momentOf(last)
+  const tag = BigInt.asUintN(64, BigInt(`0x${last.slice(at.length)}`) - BigInt(others))
+  return at + tag.toString(16).padStart(last.length - at.length, '0')
+}
+
+/** The state of a key for a caller that only reads. */
+export function keyStateOf(newest: Buffer | undefined, wallMs: number): KeyState {
+  const hasRecord = newest !== undefined && isSerial(newest, 0)
+  const { changed, fence, owner, precedence, lock } = hasRecord
+    ? serialStateOf(newest, 0)
+    : recordBefore(newest, NEVER)
+  const held = lock && heldLock(lock, false)
+  return { value: liveValue(newest, wallMs), changed, fence, owner, precedence, lock: held }
+}
+
+export function heldLock({ transaction, recordKey }: KeyLock, isOverwritten: boolean): HeldLock {
+  return { transaction, recordKey, isOverwritten }
+}
+
+function recordBefore(newest: Buffer | undefined, forgotten: Moment): SerialRecord {
+  if (newest === undefined) return { changed: NO_STAMP, since: forgotten, fence: NEVER, done: [] }
+  if (isSerial(newest, 0)) return serialRecordOf(newest, 0)
+  // A plain write keeps no record of earlier operations, so only the write itself is known.
+  const stamp = stampText(newest, CELL_STAMP_AT)
+  const at = momentOf(stamp)
+  return { changed: stamp, since: at, fence: NEVER, done: [{ token: stamp, at, result: NOTHING }] }
+}
+
+function mustWait({ seesLocks, transaction }: Task, { lock }: KeyState): boolean {
+  return lock !== undefined && seesLocks !== true && lock.transaction !== transaction
+}
+
+function lockAfter({ lock }: KeyState, effect: Effect): HeldLock | undefined {
+  if (effect.lock === undefined) return lock
+  return effect.lock === null ? undefined : heldLock(effect.lock, false)
+}
+
+function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | undefined {
+  if (cell === undefined || isTombstone(cell, 0) || isExpired(cell, 0, wallMs)) return undefined
+  if (isLocked(cell, 0)) {
+    const expiryMs = cellExpiryMs(cell, 0)
+    if ((cellFlags(cell, 0) & CellFlag.absent) !== 0) return undefined
+    if (expiryMs > 0 && expiryMs <= wallMs) return undefined
+  }
+  return { bytes: cellValue(cell, 0), kind: cellKind(cell, 0), expiryMs: cellExpiryMs(cell, 0) }
+}
+
+function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord {
+  const { changed, fence, owner, precedence, lock, done } = record
+  if (done.length === 0) return record
+  const oldestMs = Math.max(0, msOf(at) - REMEMBERED_MS)
+  // The oldest are first.
+  let from = Math.max(0, done.length - max)
+  while (from < done.length && msOf(done[from]!.at) < oldestMs) from += 1
+  if (from > 0 && isAllPlain(record)) {
+    // The oldest write that is kept stands for a plain cell, so plain writes can still be repeated.
+    const plain = done.slice(Math.min(from, done.length - 1))
+    return { changed, since: plain[0]!.at, fence, owner, precedence, lock, done: plain }
+  }
+  const last = done[from - 1]
+  invariant(done.length - from <= max, 'a record is bounded')
+  const kept = from === 0 ? done : done.slice(from)
+  const since = last !== undefined && last.at > record.since ? last.at : record.since
+  return { changed, since, fence, owner, precedence, lock, done: kept }
+}
+
+function msOf(moment: Moment): number {
+  return Number.parseInt(moment.slice(0, MS_DIGITS), 16)
+}
+
+/**
+ * Whether all changes since some plain write were plain writes, too, as far as the record shows.
+ */
+function isAllPlain({ since, done }: SerialRecord): boolean {
+  // Only the first entry can stand for a plain cell. A later one with the moment of its name is an
+  // operation that got its ballot in the same millisecond.
+  const isPlain = ({ token, at, result }: DoneOperation, i: number) =>
+    (i === 0 && at === momentOf(token)) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
+  return done[0]?.at === since && done.every(isPlain)
+}
+
+function resultToKeep({ isPlain, isNamed }: Task, result: unknown, stamp: StampText): Buffer {
+  if (isPlain) return Buffer.from(`00${stamp.slice(momentOf(stamp).length)}01`, 'hex')
+  return isNamed ? keptResult(result, stamp) : NOTHING
+}
+
+/**
+ * Encodes a result, with a compact form for common ones. An answer that has only `applied` and the
+ * stamp becomes a 0 and the half of the stamp that is not the moment. One that has only a number
+ * becomes that number.
+ */
+function keptResult(result: unknown, stamp: StampText): Buffer {
+  const { applied, stamp: kept, number, ...more } = (result ?? {}) as Partial<SerialAnswer>
+  const isShort = applied === true && Object.keys(more).length === 0
+  if (isShort && kept === stamp && number === undefined) {
+    return Buffer.from(`00${stamp.slice(momentOf(stamp).length)}`, 'hex')
+  }
+  const bytes = pack(isShort && kept === undefined && number !== undefined ? number : result)
+  return bytes.length > RESULT_BYTES_MAX ? NOTHING : bytes
+}
+
+/** Undefined if the result was too large to be kept. */
+function resultOf({ at, result }: DoneOperation): unknown {
+  if (result.length === 0) return undefined
+  if (result[0] === 0) {
+    return { applied: true, stamp: at + result.toString('hex', 1, 9) } satisfies SerialAnswer
+  }
+  const kept = unpack(result)
+  return typeof kept === 'string' ? ({ applied: true, number: kept } satisfies SerialAnswer) : kept
+}
+
+/** The operations on a key up to one of its cells: more than the cell's own record can list. */
+export interface History {
+  /** The stamp of the cell. */
+  readonly stamp: StampText
+  /** See `SerialRecord`. */
+  readonly since: Moment
+  readonly done: readonly DoneOperation[]
+}
+
+/** The limit for all histories together. An operation takes a few hundred bytes. */
+const OPERATIONS_MAX = 16_384
+
+/**
+ * Remembers operations on frequently changed keys, whose own records soon drop them. A key's
+ * history comes from this node's last round on the key. With it, a client that repeats an operation
+ * learns whether it was done, even if hundreds came together.
+ */
+export class Histories {
+  /** Each entry is found by the key's bytes as latin1. The oldest is first. */
+  private readonly histories = new Map<string, History>()
+  private operations = 0
+
+  get size(): number {
+    return this.histories.size
+  }
+
+  get(name: string): History | undefined {
+    return this.histories.get(name)
+  }
+
+  /** @param history Undefined if the cell's record is complete. */
+  set(name: string, history: History | undefined): void {
+    this.delete(name)
+    if (history === undefined) return
+    this.histories.set(name, history)
+    this.operations += history.done.length
+    for (const oldest of this.histories.keys()) {
+      if (this.operations <= OPERATIONS_MAX) break
+      this.delete(oldest)
+    }
+  }
+
+  private delete(name: string): void {
+    this.operations -= this.histories.get(name)?.done.length ?? 0
+    this.histories.delete(name)
+    invariant(this.operations >= 0, 'the count is that of the histories')
+  }
+}

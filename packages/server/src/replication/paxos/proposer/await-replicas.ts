@@ -1,0 +1,58 @@
+import { backoffMs, sleep, type Timers, within } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { askReplica, Step, StepKind } from '../steps/step'
+import type { Electorate } from './electorate'
+import { askQuorum } from './phase'
+
+/** The pause between two polls begins at the first value, and doubles up to the second. */
+const REST_MS_MIN = 2
+const REST_MS_MAX = 64
+
+export interface AwaitReplicasParts {
+  /** Returns the key's current replicas, with the quorum to wait for. @throws CassioError. */
+  readonly electorate: () => Electorate
+  readonly timers: Timers
+  readonly time: { refresh(): number }
+  readonly isClosed: () => boolean
+}
+
+/**
+ * Waits until a quorum of the replicas has a cell that is new enough. It only reads. A round sends
+ * its cell to all replicas but waits only for a majority, which is too few for a write at ALL.
+ *
+ * Rejected: a round with a larger quorum. One slow replica would delay all operations on the key.
+ *
+ * @returns false if too few replicas have it at the deadline, or when the node stops.
+ */
+export async function awaitReplicas(
+  key: Buffer,
+  isNewEnough: (cell: Buffer) => boolean,
+  deadlineMs: number,
+  parts: AwaitReplicasParts,
+): Promise<boolean> {
+  const { timers, time } = parts
+  const leftMs = () => deadlineMs - time.refresh()
+  for (let polls = 0; leftMs() > 0; polls += 1) {
+    if (parts.isClosed()) return false
+    const poll = haveEnough(key, isNewEnough, parts).catch(() => false)
+    if (await within(timers, Math.max(0, leftMs()), poll)) return true
+    const restMs = backoffMs(polls, REST_MS_MIN, REST_MS_MAX)
+    await sleep(timers, Math.max(0, Math.min(restMs, leftMs())))
+  }
+  return false
+}
+
+async function haveEnough(
+  key: Buffer,
+  isNewEnough: (cell: Buffer) => boolean,
+  parts: AwaitReplicasParts,
+) {
+  const electorate = parts.electorate()
+  const look = new Step(StepKind.look, electorate.epoch, electorate.partition, key)
+  const { isReached } = await askQuorum(electorate, async (replica) => {
+    const { cell } = await askReplica(replica, look)
+    if (cell !== undefined && isNewEnough(cell)) return
+    throw new CassioError('CASSIO_FAILED', 'the replica has an older cell')
+  })
+  return isReached
+}

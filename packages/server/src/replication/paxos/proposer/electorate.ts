@@ -1,0 +1,132 @@
+import {
+  CassioError,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  invariant,
+  type ReplicaQuorum,
+  type StampText,
+} from '@cassiopeia/protocol'
+import { type ClusterView, downCause, quorumOf } from '../../../cluster/topology/cluster-view'
+import type { Hints } from '../../hints/hints'
+import type { PaxosTuning } from '../common/paxos-tuning'
+import type { KnownCells } from '../steps/known-cells'
+import type { Acceptor } from '../steps/step'
+import type { StepSender } from '../steps/step-sender'
+import type { Hedges, Spares } from './hedges'
+
+/** The replicas that decide on a key. */
+export interface Electorate {
+  readonly epoch: number
+  /** The version of the partition's row in the cluster map. It changes with the replicas. */
+  readonly version: number
+  readonly partition: number
+  readonly replicas: readonly Acceptor[]
+  /**
+   * Met by a majority. While replicas change, it needs majorities of the current and the next ones.
+   */
+  readonly quorum: ReplicaQuorum
+  /** Set if some replicas are asked only when they are needed. */
+  readonly spares?: Spares | undefined
+  /** Without it, large cells are always sent whole. */
+  readonly known?: KnownCells | undefined
+  /** The usual time to the quorum's answers if some come from another datacenter. */
+  readonly tripMs?: number | undefined
+  /**
+   * Called when a replica has not answered whether it took a cell. It may get the cell later, as if
+   * the message had been late.
+   */
+  readonly onMissed?: (replica: number, cell: Buffer) => void
+  /**
+   * Set if the partition has a scheme. It gets each decided cell, for the replicas outside the
+   * home. A replica may leave the home, so `onMissed` then gets only decided cells, too.
+   */
+  readonly onDecided?: ((cell: Buffer, parent: StampText) => void) | undefined
+}
+
+/** The replicas that a round calls in a cluster with datacenters. */
+export interface HomeElectors {
+  readonly seats: readonly number[]
+  /** Its bits are indexes into `seats`. */
+  readonly quorum: ReplicaQuorum
+  /** Set if some are in another datacenter. */
+  readonly far?: {
+    readonly tripMs: number
+    readonly tripMsOf: (seat: number) => number
+  }
+  readonly onDecided: (cell: Buffer, parent: StampText) => void
+}
+
+interface Home {
+  electorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeElectors
+}
+
+export interface ElectorateParts {
+  readonly sender: Pick<StepSender, 'acceptorAt'>
+  readonly hints: Pick<Hints, 'keep'>
+  readonly known: KnownCells
+  readonly hedges: Hedges
+  readonly tuning: Pick<PaxosTuning, 'holdMs'>
+}
+
+/**
+ * Returns the replicas that currently decide on operations in a partition.
+ * @param home Set once the cluster has datacenters.
+ * @param level For callers that only look, and wait for more replicas than rounds do.
+ * @throws CassioError CASSIO_UNAVAILABLE if too few are live.
+ */
+export function electorateOf(
+  view: ClusterView,
+  partition: number,
+  { sender, hints, known, hedges, tuning }: ElectorateParts,
+  home: Home | undefined,
+  level: ConsistencyCode = ConsistencyLevel.QUORUM,
+): Electorate {
+  const row = view.rowOf(partition)
+  const { present, joint } = quorumOf(row, ConsistencyLevel.QUORUM)
+  const liveReplicas = view.liveAmong(row.targets)
+  const counting = present.count(present.replicas)
+  if (!present.isMet(liveReplicas)) {
+    const away = row.targets.filter((_, i) => (present.replicas & ~liveReplicas & (1 << i)) !== 0)
+    const live = counting - away.length
+    const { required } = present
+    const causes = away.map((seat) => downCause(view, seat))
+    const names = causes.map(({ node }) => node).join(', ')
+    const message = `${live} of ${counting} replicas${row.scheme ? ' in the home' : ''} are live, ${required} are required; not live: ${names}`
+    const advice = 'Atomic operations need the home: start these nodes, or restore the link.'
+    const details = { required, received: 0, causes, ...(row.scheme && { advice }) }
+    throw new CassioError('CASSIO_UNAVAILABLE', message, details)
+  }
+  invariant(2 * present.required > counting, 'any two quorums share a replica')
+  // A replica that still copies the partition needs no hints: its copy is compared before it
+  // counts.
+  const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
+  const inHome = (row.scheme ?? row.move?.scheme) && home!.electorsOf(view, partition, level)
+  const seats = inHome?.seats ?? row.targets
+  const isCalm =
+    row.move === undefined &&
+    (inHome ? view.liveAmong(seats) : liveReplicas) === ~(-1 << seats.length)
+  // A replica of an earlier release that gets a lock without a prepare may, at a restart, forget
+  // the ballot that it promised with it. Those releases are recognised by not accepting
+  // differences.
+  const isCurrent = (seat: number) => seat === view.ownIndex || view.peers[seat]!.takesDifferences
+  const hasSpares = isCalm && level === ConsistencyLevel.QUORUM
+  const spareCount = hasSpares && seats.every(isCurrent) ? seats.length - joint.required : 0
+  const far = inHome?.far
+  const holdMs = tuning.holdMs + (far?.tripMs ?? 0)
+  return {
+    epoch: view.map.epoch,
+    version: row.version,
+    partition,
+    replicas: seats.map((seat) => sender.acceptorAt(view, seat)),
+    quorum: inHome?.quorum ?? quorumOf(row, level).joint,
+    spares: hedges.choose(seats, view.ownIndex, spareCount, holdMs, far?.tripMsOf),
+    known,
+    tripMs: far?.tripMs,
+    onMissed: (replica, cell) => {
+      const seat = seats[replica]!
+      const isHinted = seat !== view.ownIndex && seat !== copier
+      if (isHinted) hints.keep(view.map.seats[seat]!, partition, cell, 0)
+    },
+    onDecided: inHome?.onDecided,
+  }
+}

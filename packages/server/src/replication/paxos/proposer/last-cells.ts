@@ -1,0 +1,81 @@
+import { CELL_STAMP_AT, invariant, KeyMap } from '@cassiopeia/protocol'
+import { isLater } from '../../replica/promises'
+
+/**
+ * The last cell that this node has written under a key, and its next ballot, which a majority of
+ * the replicas has already promised.
+ */
+export interface LastCell {
+  readonly cell: Buffer
+  readonly next: Buffer
+  /**
+   * The version of the partition's row in the cluster map. After a change of replicas the promise
+   * no longer counts.
+   */
+  readonly version: number
+}
+
+/**
+ * Large enough for the largest data types. Without a promised ballot, each write of them needs an
+ * additional request to all replicas.
+ */
+const CELL_BYTES_MAX = 5 * 1024 * 1024
+/** An entry takes several hundred bytes besides its cell, so their number is limited too. */
+const CELLS_MAX = 8_192
+
+/** The last cells of keys that this node will write again, up to `bytesMax`. */
+export class LastCells {
+  /** The oldest is first. */
+  private readonly cells = new KeyMap<LastCell>()
+  private bytes = 0
+
+  constructor(private readonly bytesMax: number) {}
+
+  /**
+   * Removes the entry, because each ballot is used once.
+   * @param version The row's current version. @returns undefined if the entry has another one.
+   */
+  take(name: string, version: number): LastCell | undefined {
+    const last = this.remove(name)
+    return last?.version === version ? last : undefined
+  }
+
+  get size(): number {
+    return this.cells.size
+  }
+
+  has(name: string): boolean {
+    return this.cells.has(name)
+  }
+
+  put(name: string, last: LastCell): void {
+    invariant(!this.cells.has(name), 'a round has taken the promised ballot before it')
+    invariant(isLater(last.next, 0, last.cell, CELL_STAMP_AT), 'the next ballot follows the cell')
+    if (last.cell.length > Math.min(CELL_BYTES_MAX, this.bytesMax)) return
+    this.cells.set(name, compacted(last))
+    this.bytes += last.cell.length
+    for (const oldest of this.cells.keys()) {
+      if (this.bytes <= this.bytesMax && this.cells.size <= CELLS_MAX) break
+      this.remove(oldest)
+    }
+  }
+
+  private remove(name: string): LastCell | undefined {
+    const last = this.cells.get(name)
+    if (last === undefined) return undefined
+    this.cells.delete(name)
+    this.bytes -= last.cell.length
+    invariant(this.bytes > 0 === this.cells.size > 0, 'the bytes are those of the last cells')
+    return last
+  }
+}
+
+/** Copies a cell that would keep a much larger buffer alive, such as a part of Node's pool. */
+function compacted(last: LastCell): LastCell {
+  const { cell, next, version } = last
+  if (cell.buffer.byteLength <= 2 * cell.length) return last
+  const own = Buffer.allocUnsafeSlow(cell.length + next.length)
+  own.set(cell)
+  own.set(next, cell.length)
+  return { cell: own.subarray(0, cell.length), next: own.subarray(cell.length), version }
+}

@@ -1,0 +1,370 @@
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  invariant,
+  type NodeCause,
+  type ReplicaQuorum,
+  reconcile,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
+import type { Due } from '../../../base/common/deadlines'
+import { copyOf, copyOfStamp } from '../../replica/promises'
+import { type Acceptor, Step, type StepAnswer, StepKind, type StepSink } from '../steps/step'
+import type { Electorate } from './electorate'
+
+/**
+ * A phase sends one step to the replicas of a key, and counts their answers. `Vote` serves the two
+ * phases of a round, and `Look` a read without a round. A token is the index of a replica.
+ */
+
+/** Resolves when slow replicas have had enough time after the others. */
+export type Patience = (tripMs?: number) => Promise<void>
+
+/** Accepts or rejects a replica's cell. It must not throw. */
+export type CellTest = (cell: Buffer) => boolean
+
+abstract class Phase<Result> implements StepSink, Due {
+  dueMs = 0
+  dueIndex = -1
+  protected isOver = false
+  /** The replicas that were not asked yet, as bits. */
+  private unasked = 0
+  private isLate = false
+  /** The cell that the step names as known. */
+  private knownCell: Buffer | undefined = undefined
+  private lastCell: Buffer | undefined = undefined
+  private resolve: ((result: Result) => void) | undefined = undefined
+
+  constructor(
+    protected readonly electorate: Electorate,
+    protected readonly step: Step,
+  ) {}
+
+  /** Sends the step. Never rejects. */
+  run(): Promise<Result> {
+    const { replicas, spares, known } = this.electorate
+    const { step } = this
+    invariant(replicas.length < 32, 'each replica has a bit')
+    const result = new Promise<Result>((resolve) => {
+      this.resolve = resolve
+    })
+    const isQuestion = step.cell === undefined
+    this.knownCell = isQuestion ? known?.toName(step.key) : undefined
+    step.known = this.knownCell?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
+    this.unasked = ~(-1 << replicas.length)
+    if (isQuestion && spares !== undefined) {
+      this.dueMs = spares.hedges.time.nowMs + spares.holdMs
+      spares.hedges.deadlines.add(this)
+      this.ask(~spares.replicas)
+    } else this.ask(~0)
+    this.judge()
+    return result
+  }
+
+  onDue(): void {
+    this.isLate = true
+    this.hurry()
+  }
+
+  abstract onAnswer(replica: number, answer: StepAnswer): void
+
+  abstract onFailed(replica: number, error: CassioError): void
+
+  /** Ends the phase if its result is certain. */
+  protected abstract judge(): void
+
+  protected send(acceptor: Acceptor, replica: number): void {
+    acceptor.send(this.step, this, replica)
+  }
+
+  /** Asks the spare replicas. */
+  protected hurry(): void {
+    if (!this.isOver) this.ask(~0)
+  }
+
+  /** Only the first call counts. @param answered The quorum, as bits; 0 if there is none. */
+  protected end(result: Result, answered: number): void {
+    if (this.isOver) return
+    this.isOver = true
+    const { spares } = this.electorate
+    spares?.hedges.deadlines.remove(this)
+    if (this.isLate) spares!.hedges.onLate(spares!, answered)
+    this.resolve!(result)
+  }
+
+  /** @returns false if the answer has counted as a failure. */
+  protected accepts(replica: number, { isKnown, isBaseMissing }: StepAnswer): boolean {
+    if (!isBaseMissing && (!isKnown || this.knownCell !== undefined)) return true
+    const message = 'the replica refers to a cell that this node has not named'
+    this.onFailed(replica, new CassioError('CASSIO_PROTOCOL', message))
+    return false
+  }
+
+  /** Returns an answer's cell in a form that may be kept. Replicas usually have the same one. */
+  protected cellOf({ cell, isKnown }: StepAnswer): Buffer | undefined {
+    if (isKnown) return this.knownCell
+    if (cell === undefined) return undefined
+    if (this.lastCell?.equals(cell) !== true) {
+      this.lastCell = copyOf(cell, 0, cell.length)
+      this.electorate.known?.keep(this.lastCell)
+    }
+    return this.lastCell
+  }
+
+  /** An answer may come before `send` returns, and ask further replicas. */
+  private ask(bits: number): void {
+    const { replicas } = this.electorate
+    for (let replica = 0; replica < replicas.length; replica += 1) {
+      if ((this.unasked & bits & (1 << replica)) === 0) continue
+      this.unasked &= ~(1 << replica)
+      this.send(replicas[replica]!, replica)
+    }
+  }
+}
+
+/**
+ * A prepare or an accept. It ends as soon as it is clear whether a quorum agrees. After the first
+ * refusal it waits only briefly for slow replicas.
+ */
+export class Vote extends Phase<boolean> {
+  /** The cells of the replicas that have agreed to a prepare, as far as they have one. */
+  readonly cells: Buffer[] = []
+  /** The highest `StepAnswer.fenceMs` of these replicas. */
+  fenceMs = 0
+  /** Stamps that replicas have named when they refused. Late answers are still added. */
+  readonly above: Buffer[] = []
+  readonly causes: NodeCause[] = []
+  readonly tally: Tally
+  /** The step as a difference, and the replicas that were sent this one, as bits. */
+  private readonly change: Step | undefined
+  private changing = 0
+  /** The replicas that have failed, and may lack the cell, as bits. */
+  private missed = 0
+  private isDecided = false
+
+  constructor(
+    electorate: Electorate,
+    step: Step,
+    private readonly patience: Patience,
+  ) {
+    super(electorate, step)
+    this.tally = new Tally(electorate.quorum)
+    this.change = step.cell && asChange(step, electorate)
+  }
+
+  onAnswer(replica: number, answer: StepAnswer): void {
+    const { tally, electorate } = this
+    if (answer.isBaseMissing && (this.changing & (1 << replica)) !== 0) {
+      this.changing &= ~(1 << replica)
+      super.send(electorate.replicas[replica]!, replica)
+      return
+    }
+    if (!this.accepts(replica, answer)) return
+    if (answer.above !== undefined) {
+      this.above.push(answer.above)
+      if (!this.isOver) void this.patience(electorate.tripMs).then(() => this.end(false, 0))
+      this.lose(replica)
+      return
+    }
+    tally.agree(replica)
+    if (this.isOver) return
+    const cell = this.cellOf(answer)
+    if (cell !== undefined) this.cells.push(cell)
+    this.fenceMs = Math.max(this.fenceMs, answer.fenceMs)
+    this.judge()
+  }
+
+  onFailed(replica: number, { code = 'CASSIO_FAILED', message }: CassioError): void {
+    this.causes.push({ node: this.electorate.replicas[replica]!.name, code, message })
+    this.missed |= 1 << replica
+    this.lose(replica)
+    this.reportMissed()
+  }
+
+  protected judge(): void {
+    const { tally } = this
+    if (this.isOver) return
+    if (tally.isReached) {
+      this.isDecided = true
+      this.end(true, tally.agreed)
+      this.reportMissed()
+    } else if (!tally.isPossible) this.end(false, 0)
+  }
+
+  protected override send(acceptor: Acceptor, replica: number): void {
+    const change = acceptor.isRemote ? this.change : undefined
+    if (change !== undefined) this.changing |= 1 << replica
+    acceptor.send(change ?? this.step, this, replica)
+  }
+
+  private lose(replica: number): void {
+    this.tally.lose(replica)
+    this.judge()
+    this.hurry()
+  }
+
+  /** A replica may leave the home, so with a scheme it must get only decided cells. */
+  private reportMissed(): void {
+    const { missed, electorate } = this
+    const { cell } = this.step
+    if (missed === 0 || cell === undefined) return
+    if (electorate.onDecided !== undefined && !this.isDecided) return
+    this.missed = 0
+    for (let replica = 0; missed >> replica !== 0; replica += 1) {
+      if ((missed & (1 << replica)) !== 0) electorate.onMissed?.(replica, cell)
+    }
+  }
+}
+
+/** Returns an accept as its difference from the key's last cell, if that is worth it. */
+function asChange(accept: Step, { known }: Electorate): Step | undefined {
+  const change = known?.replace(accept.cell!)
+  if (change === undefined) return undefined
+  invariant(change.after === accept.cell, 'a difference leads to the cell that is sent')
+  const step = new Step(StepKind.change, accept.epoch, accept.partition, accept.key)
+  step.known = copyOfStamp(change.before, CELL_STAMP_AT)
+  step.difference = change.difference
+  step.ballot = accept.ballot
+  step.parent = accept.parent
+  return step
+}
+
+export interface AgreedCell {
+  readonly cell: Buffer | undefined
+}
+
+/** The replicas that have answered a look with the same cell, or with one that is enough. */
+interface Alike extends AgreedCell {
+  readonly isEnough: boolean
+  readonly tally: Tally
+}
+
+/**
+ * Reads a key without a round. If as many replicas as required have exactly the same cell, that one
+ * is decided, and no newer one is. The result is undefined if they do not agree.
+ */
+export class Look extends Phase<AgreedCell | undefined> {
+  private readonly found: Alike[] = []
+  private readonly answered: Tally
+  private left: number
+
+  /** @param isEnough Cells that pass this test count as the same. The result may be undecided. */
+  constructor(
+    electorate: Electorate,
+    key: Buffer,
+    private readonly patience: Patience,
+    private readonly isEnough?: CellTest,
+  ) {
+    super(electorate, new Step(StepKind.look, electorate.epoch, electorate.partition, key))
+    this.answered = new Tally(electorate.quorum)
+    this.left = electorate.replicas.length
+  }
+
+  onAnswer(replica: number, answer: StepAnswer): void {
+    if (this.isOver || !this.accepts(replica, answer)) return
+    const { answered, electorate } = this
+    const alike = this.alikeOf(this.cellOf(answer))
+    alike.tally.agree(replica)
+    answered.agree(replica)
+    if (alike.tally.isReached) this.end({ cell: alike.cell }, answered.agreed)
+    this.count()
+    if (this.isOver || !answered.isReached) return
+    void this.patience(electorate.tripMs).then(() => this.giveUp())
+    this.hurry()
+  }
+
+  onFailed(): void {
+    this.count()
+    this.hurry()
+  }
+
+  /** Ends the look without a result, unless it has one. */
+  giveUp(): void {
+    this.end(undefined, 0)
+  }
+
+  protected judge(): void {
+    if (this.left === 0) this.giveUp()
+  }
+
+  private count(): void {
+    invariant(this.left > 0, 'each replica answers a look once')
+    this.left -= 1
+    this.judge()
+  }
+
+  private alikeOf(cell: Buffer | undefined): Alike {
+    const isEnough = cell !== undefined && this.isEnough?.(cell) === true
+    for (const each of this.found) {
+      if (each.isEnough === isEnough && (isEnough || isSame(each.cell, cell))) return each
+    }
+    const alike = { cell, isEnough, tally: new Tally(this.electorate.quorum) }
+    this.found.push(alike)
+    return alike
+  }
+}
+
+/** Among the cells of one key, only equal ones tie. */
+function isSame(a: Buffer | undefined, b: Buffer | undefined): boolean {
+  return a === b || (a !== undefined && b !== undefined && reconcile(a, 0, b, 0) === 0)
+}
+
+/**
+ * Asks all replicas a question of the caller's own, until it is clear whether a quorum agrees.
+ * @param question Rejects if the replica does not agree.
+ * @returns also why the others do not.
+ */
+export function askQuorum(
+  { replicas, quorum }: Pick<Electorate, 'replicas' | 'quorum'>,
+  question: (replica: Acceptor) => Promise<void>,
+): Promise<{ readonly isReached: boolean; readonly causes: readonly NodeCause[] }> {
+  const tally = new Tally(quorum)
+  const causes: NodeCause[] = []
+  return new Promise((resolve) => {
+    const judge = () => {
+      if (tally.isReached || !tally.isPossible) resolve({ isReached: tally.isReached, causes })
+    }
+    replicas.forEach((acceptor, replica) => {
+      const onFailed = ({ code = 'CASSIO_FAILED', message }: NodeCause) => {
+        tally.lose(replica)
+        causes.push({ node: acceptor.name, code, message })
+      }
+      void question(acceptor)
+        .then(() => tally.agree(replica), onFailed)
+        .then(judge)
+    })
+    judge()
+  })
+}
+
+/** Counts the replicas that agree. */
+export class Tally {
+  /** One bit for each replica that has agreed. */
+  agreed = 0
+  private lost = 0
+
+  constructor(private readonly quorum: ReplicaQuorum) {}
+
+  agree(replica: number): void {
+    invariant(!this.hasAnswered(replica), 'no replica is counted twice')
+    this.agreed |= 1 << replica
+  }
+
+  lose(replica: number): void {
+    invariant(!this.hasAnswered(replica), 'no replica is counted twice')
+    this.lost |= 1 << replica
+  }
+
+  get isReached(): boolean {
+    return this.quorum.isMet(this.agreed)
+  }
+
+  /** Whether the replicas that have not answered can still complete the quorum. */
+  get isPossible(): boolean {
+    return this.quorum.isMet(~this.lost)
+  }
+
+  private hasAnswered(replica: number): boolean {
+    return ((this.agreed | this.lost) & (1 << replica)) !== 0
+  }
+}

@@ -1,0 +1,195 @@
+import { CassioError, invariant, type Moment } from '@cassiopeia/protocol'
+import type { Deadlines, Due } from '../../../base/common/deadlines'
+import type { Span } from '../../../base/telemetry/tracing'
+import type { ElementSession } from '../../headers/element-session'
+import type { PaxosTuning } from '../common/paxos-tuning'
+import { type History, REMEMBERED_MAX, type Task, type TaskOutcome } from '../operations/advance'
+import { type Job, type KeyQueue, mayBeDone } from './key-queue'
+import type { RoundWork } from './round'
+
+/** A round takes no further operation once those before have read or listed this many bytes. */
+const ELEMENT_BYTES_MAX = 1024 * 1024
+
+/** An operation that is rejected at its deadline. */
+export class TimedJob implements Job, Due {
+  mayBeDone: boolean
+  isUndone: Job['isUndone'] = undefined
+  backdated: Job['backdated'] = undefined
+  isOver = false
+  dueIndex = -1
+
+  constructor(
+    readonly task: Task,
+    readonly deadlineMs: number,
+    readonly span: Span | undefined,
+    private readonly onResult: (result: unknown) => void,
+    private readonly onError: (error: Error) => void,
+    private readonly deadlines: Deadlines,
+  ) {
+    this.mayBeDone = task.isRepeat
+    deadlines.add(this)
+  }
+
+  get dueMs(): number {
+    return this.deadlineMs
+  }
+
+  onDue(): void {
+    this.reject(late(this))
+  }
+
+  resolve(result: unknown): void {
+    this.end()
+    this.onResult(result)
+  }
+
+  reject(error: Error): void {
+    this.end()
+    this.onError(error)
+  }
+
+  private end(): void {
+    this.isOver = true
+    this.deadlines.remove(this)
+  }
+}
+
+/** The operations of one round. */
+export class Work implements RoundWork {
+  private taken: readonly Job[] = []
+  /** Operations that this round was the first to run. */
+  private readonly begun = new Set<Job>()
+  private endMs = Number.POSITIVE_INFINITY
+
+  constructor(
+    private readonly queue: KeyQueue,
+    private readonly moment: Moment,
+    /** See `KeyQueue.takeBefore`. */
+    private readonly earlier: Moment | undefined,
+    private readonly time: { refresh(): number },
+    readonly history: History | undefined,
+    private readonly isBusy: boolean,
+    private readonly tuning: PaxosTuning,
+    readonly elements: ElementSession | undefined,
+  ) {}
+
+  /** Whether the round has found no operation that it may run. */
+  get isEmpty(): boolean {
+    return this.taken.length === 0
+  }
+
+  /** The operations that the round has taken. */
+  get jobs(): readonly Job[] {
+    return this.taken
+  }
+
+  get comesBack(): boolean | undefined {
+    if (!this.tuning.promisesAhead) return false
+    return this.isBusy ? true : undefined
+  }
+
+  readonly tasks = (): readonly Task[] => {
+    const nowMs = this.time.refresh()
+    invariant(this.endMs === Number.POSITIVE_INFINITY, 'a round takes its operations once')
+    this.endMs = nowMs + this.tuning.roundWorkMs
+    // After a pause of this process, callers may have given up and asked another node.
+    this.queue.rejectLate(nowMs, late)
+    this.taken = this.queue.takeBefore(this.moment, this.tuning.roundOperations, this.earlier)
+    invariant(this.taken.length <= REMEMBERED_MAX, 'the record lists all operations of a round')
+    return this.taken.map((job): Task => {
+      job.mayBeDone = mayBeDone(job)
+      job.isUndone = undefined
+      const { task, mayBeDone: isRepeat } = job
+      const run: Task['run'] = (keyState, stamp, elements) => {
+        // Its time has run out while elements were read, and its caller has had an answer.
+        if (job.isOver) throw late(job)
+        const effect = task.run(keyState, stamp, elements)
+        // The replicas are asked to take the result next, so the operation may take effect from now
+        // on. One that changes nothing can be run again without harm.
+        const { next, isKept = false, lock } = effect
+        if (!job.mayBeDone && (next !== undefined || isKept || lock !== undefined)) {
+          job.mayBeDone = true
+          this.begun.add(job)
+        }
+        return effect
+      }
+      // Field by field, because a spread with further fields is slow in Node 20.
+      const copy: Record<keyof Task, unknown> & Task = {
+        tokens: job.backdated ?? task.tokens,
+        isNamedHere: task.isNamedHere,
+        plain: task.plain,
+        isRepeat,
+        isNamed: task.isNamed,
+        mayRepeat: task.mayRepeat,
+        results: task.results,
+        ifForgotten: task.ifForgotten,
+        seesLocks: task.seesLocks,
+        transaction: task.transaction,
+        comesBack: task.comesBack,
+        isPlain: task.isPlain,
+        run,
+      }
+      return copy
+    })
+  }
+
+  readonly shouldContinue = (): boolean => {
+    const { elements } = this
+    if (elements?.hasLongScan === true) return false
+    const bytes = elements === undefined ? 0 : elements.readBytes + elements.listedBytes
+    return bytes < ELEMENT_BYTES_MAX && this.time.refresh() < this.endMs
+  }
+
+  readonly confirm = async (): Promise<boolean> => {
+    const deadlineMs = Math.max(0, ...this.taken.map((job) => (job.isOver ? 0 : job.deadlineMs)))
+    const isRight = await this.elements!.confirm(deadlineMs)
+    if (!isRight) this.rewind()
+    return isRight
+  }
+
+  readonly rewind = (): void => {
+    const nowMs = this.time.refresh()
+    this.endMs = nowMs + this.tuning.roundWorkMs
+    this.elements?.rewind()
+    // No replica has been asked to take their results.
+    for (const job of this.begun) job.mayBeDone = false
+    this.begun.clear()
+    for (const job of this.taken) if (job.deadlineMs <= nowMs) job.reject(late(job))
+  }
+
+  /** @returns whether some operations must wait for a transaction. */
+  settle(outcomes: readonly TaskOutcome[]): boolean {
+    invariant(outcomes.length <= this.taken.length, 'every outcome belongs to an operation')
+    outcomes.forEach((outcome, i) => {
+      if (outcome.state !== 'locked') settle(this.taken[i]!, outcome)
+    })
+    const isLeft = (_: Job, i: number) => (outcomes[i]?.state ?? 'locked') === 'locked'
+    this.queue.putBack(this.taken.filter(isLeft))
+    return outcomes.some(({ state }) => state === 'locked')
+  }
+
+  /** @param isUndone From the result of the refused round. */
+  putBack(isUndone: (() => boolean) | undefined): void {
+    for (const job of this.begun) job.isUndone = isUndone
+    this.queue.putBack(this.taken)
+  }
+}
+
+function settle(job: Job, outcome: Exclude<TaskOutcome, { state: 'locked' }>): void {
+  if (outcome.state === 'done') job.resolve(outcome.result)
+  else if (outcome.state === 'refused') job.reject(outcome.error)
+  else {
+    invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
+    const message = 'the operation may have been done earlier, which is no longer known'
+    // A call that the client has not named gets a new name if it is repeated, and may succeed.
+    const details = { applied: 'unknown', isFinal: job.task.isNamed } as const
+    job.reject(new CassioError('CASSIO_TIMEOUT', message, details))
+  }
+}
+
+export function late(job: Pick<Job, 'mayBeDone' | 'isUndone'>): CassioError {
+  const message = 'no majority of the replicas has decided in time'
+  return new CassioError('CASSIO_TIMEOUT', message, {
+    applied: mayBeDone(job) ? 'unknown' : 'none',
+  })
+}

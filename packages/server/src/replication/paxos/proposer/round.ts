@@ -1,0 +1,260 @@
+import {
+  type CassioError,
+  CELL_STAMP_AT,
+  compareStamps,
+  invariant,
+  isLocked,
+  isSerial,
+  type Moment,
+  momentOf,
+  NEVER,
+  NO_STAMP,
+  type NodeCause,
+  reconcile,
+  STAMP_BYTES,
+  STAMP_COUNTER_MAX,
+  serialStateOf,
+  stampText,
+  versionOf,
+  writeStamp,
+} from '@cassiopeia/protocol'
+import type { ElementSession } from '../../headers/element-session'
+import { copyOfStamp, isLater } from '../../replica/promises'
+import type { Advance, History } from '../operations/advance'
+import {
+  advance,
+  type HeldLock,
+  heldLock,
+  type Task,
+  type TaskOutcome,
+} from '../operations/advance'
+import { Step, StepKind } from '../steps/step'
+import type { Electorate } from './electorate'
+import type { LastCell } from './last-cells'
+import { type Patience, Vote } from './phase'
+
+/**
+ * A round of CASPaxos, which carries out operations on one key. The key's cell is the register, so
+ * there is neither a leader nor a log.
+ *
+ * 1. Prepare. Each replica promises, durably, to take nothing older than the round's ballot, and
+ *    returns its cell. The round needs a majority. Any two majorities share a replica, so the
+ *    newest of these cells includes every earlier decision.
+ * 2. Advance. The operations are applied to the newest cell (`advance`). The ballot becomes the
+ *    stamp of the result.
+ * 3. Accept. The replicas take the new cell, unless they have promised a newer ballot meanwhile.
+ *    Once a majority has it, it is decided, and every later round begins with it or a newer one.
+ *
+ * If another node's round comes between, the replicas refuse, and the caller begins anew with a
+ * later ballot. A refused round may still have left its cell on a minority of the replicas. If a
+ * later round finds the cell there, it continues from it, so the operations may still take effect.
+ *
+ * A node that will write the key again has its next ballot promised in step 3, and then skips step
+ * 1 (`runNextRound`).
+ *
+ * Rejected: ballots of the same moment that differ only by the node's tag. Fencing tokens and
+ * remembered results are told apart by the moment alone, so two operations could have shared them.
+ */
+
+export type RoundResult =
+  | {
+      readonly state: 'decided'
+      /** Set if this node will write the key again soon. */
+      readonly last: LastCell | undefined
+      readonly outcomes: readonly TaskOutcome[]
+      /** See `Advance`. */
+      readonly history: History | undefined
+      /** The lock that the round has found on the key. */
+      readonly lock: HeldLock | undefined
+      /** The cell that is decided now, if the round has one, and whether it has a new value. */
+      readonly decided?: Pick<Advance, 'cell' | 'isChanged'>
+    }
+  | {
+      readonly state: 'refused'
+      /** The next ballot must be above these stamps. */
+      readonly above: readonly Buffer[]
+      readonly causes: readonly NodeCause[]
+      /**
+       * Returns whether it is certain that no replica has taken the round's cell. This may become
+       * certain only once slow replicas have answered. Undefined if no replica was asked to take a
+       * cell.
+       */
+      readonly isUndone?: () => boolean
+    }
+
+export interface RoundPorts {
+  wallMs(): number
+  /** Returns a new ballot. It is a promise if this node must first reserve more stamps. */
+  ballot(): Buffer | Promise<Buffer>
+  readonly patience: Patience
+}
+
+const NO_TAG = Buffer.alloc(STAMP_BYTES / 2)
+
+/** The operations of a round, and how to carry them out. */
+export interface RoundWork {
+  /**
+   * Called once the newest cell is known. Returns all operations that wait by then. They may take
+   * effect even if the round is refused.
+   */
+  readonly tasks: () => readonly Task[]
+  /** See `advance`. */
+  readonly shouldContinue?: () => boolean
+  readonly history?: History | undefined
+  /**
+   * Whether replicas promise the next ballot with this one. Undefined: only if an operation has
+   * `comesBack`.
+   */
+  readonly comesBack?: boolean | undefined
+  /** The large collections of the operations. */
+  readonly elements?: ElementSession | undefined
+  /**
+   * Called if `elements` is not confirmed after the operations have run.
+   * @returns whether their results count. Otherwise the same operations must run again.
+   * @throws CassioError if the elements cannot be read.
+   */
+  readonly confirm?: () => Promise<boolean>
+  /** Discards what the operations have done, so that they can run again. */
+  readonly rewind?: () => void
+}
+
+/**
+ * Runs one round: see the steps at the top of this file.
+ *
+ * @see Rystsov, "CASPaxos: Replicated State Machines without logs", 2018.
+ */
+export async function runRound(
+  key: Buffer,
+  electorate: Electorate,
+  ballot: Buffer,
+  work: RoundWork,
+  ports: RoundPorts,
+): Promise<RoundResult> {
+  const step = new Step(StepKind.prepare, electorate.epoch, electorate.partition, key)
+  step.ballot = ballot
+  const prepared = new Vote(electorate, step, ports.patience)
+  if (!(await prepared.run())) {
+    return { state: 'refused', above: prepared.above, causes: prepared.causes }
+  }
+  const { cells, fenceMs, tally } = prepared
+  invariant(electorate.quorum.isMet(tally.agreed), 'a majority has promised')
+  const cell = newestOf(cells)
+  const forgotten = cell === undefined ? forgottenBy(fenceMs) : NEVER
+  const current = { cell, forgotten, lock: lockAmong(cells, cell) }
+  return await decide(key, electorate, ballot, current, work, ports)
+}
+
+/**
+ * Runs a round without step 1. The replicas promised its ballot when this node last wrote the key.
+ */
+export function runNextRound(
+  key: Buffer,
+  electorate: Electorate,
+  { cell, next }: LastCell,
+  work: RoundWork,
+  ports: RoundPorts,
+): Promise<RoundResult> {
+  const current = { cell, forgotten: NEVER, lock: lockAmong([cell], cell) }
+  return decide(key, electorate, next, current, work, ports)
+}
+
+async function decide(
+  key: Buffer,
+  electorate: Electorate,
+  ballot: Buffer,
+  current: {
+    readonly cell: Buffer | undefined
+    readonly forgotten: Moment
+    readonly lock: HeldLock | undefined
+  },
+  { tasks, shouldContinue, history, comesBack, elements, confirm }: RoundWork,
+  ports: RoundPorts,
+): Promise<RoundResult> {
+  const { epoch, version, partition, replicas } = electorate
+  const { forgotten, lock } = current
+  // Fencing tokens and remembered operations contain only the moment of a stamp, so the moment must
+  // rise with each round.
+  if (current.cell !== undefined && !isLater(ballot, 0, current.cell, CELL_STAMP_AT)) {
+    return { state: 'refused', above: [copyOfStamp(current.cell, CELL_STAMP_AT)], causes: [] }
+  }
+  const all = tasks()
+  const input = {
+    key,
+    newest: current.cell,
+    forgotten,
+    ballot,
+    tasks: all,
+    wallMs: ports.wallMs(),
+    shouldContinue,
+    held: lock,
+    history,
+    elements,
+  }
+  let done = advance(input)
+  try {
+    while (elements?.isConfirmed === false && !(await confirm!())) done = advance(input)
+  } catch (error) {
+    return refusedBy(error as CassioError, () => true)
+  }
+  const { cell, outcomes } = done
+  invariant(cell !== undefined || lock !== undefined, 'only a lock keeps a round from writing')
+  if (cell === undefined) return { state: 'decided', last: undefined, outcomes, lock, history }
+  invariant(compareStamps(cell, CELL_STAMP_AT, ballot, 0) === 0, "a cell has its round's ballot")
+  const isLast = all.length > 0 && all.every((task) => task.comesBack === false)
+  const isNextPromised = !isLast && (comesBack ?? all.some((task) => task.comesBack))
+  const taken = isNextPromised ? ports.ballot() : undefined
+  const next = taken === undefined || Buffer.isBuffer(taken) ? taken : await taken
+  invariant(next === undefined || isLater(next, 0, ballot, 0), "a node's ballots rise")
+  const found = current.cell === undefined ? NO_STAMP : versionOf(current.cell, 0)
+  const parent = done.confirms === true ? stampText(ballot, 0) : found
+  const step = new Step(StepKind.accept, epoch, partition, key)
+  step.cell = cell
+  step.parent = parent
+  step.ballot = next
+  const accepted = new Vote(electorate, step, ports.patience)
+  if (!(await accepted.run())) {
+    invariant(accepted.above.length <= replicas.length, 'each replica refuses once')
+    // A replica that names a newer stamp has not taken the cell, and will not. One that has failed
+    // may have taken it.
+    const isUndone = () => accepted.above.length === replicas.length
+    return { state: 'refused', above: accepted.above, causes: accepted.causes, isUndone }
+  }
+  electorate.onDecided?.(cell, parent)
+  const last = next && { cell, next, version }
+  return { state: 'decided', last, outcomes, lock, history: done.history, decided: done }
+}
+
+/** The result of a round that has failed on this node. */
+export function refusedBy(
+  { code = 'CASSIO_FAILED', message }: Pick<CassioError, 'code' | 'message'>,
+  isUndone: () => boolean,
+): RoundResult {
+  return { state: 'refused', above: [], causes: [{ node: 'this node', code, message }], isUndone }
+}
+
+export function newestOf(cells: readonly Buffer[]): Buffer | undefined {
+  let newest: Buffer | undefined
+  for (const cell of cells) {
+    if (newest === undefined || reconcile(cell, 0, newest, 0) > 0) newest = cell
+  }
+  return newest
+}
+
+/**
+ * Returns the lock in the newest cell that a SERIAL operation has written. A replica that the lock
+ * has not reached may have a newer plain write, but a majority never does.
+ */
+function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLock | undefined {
+  if (newest === undefined) return undefined
+  const decided = isSerial(newest, 0) ? newest : newestOf(cells.filter((cell) => isSerial(cell, 0)))
+  if (decided === undefined || !isLocked(decided, 0)) return undefined
+  return heldLock(serialStateOf(decided, 0).lock!, newest !== decided)
+}
+
+/** Returns the moment up to which operations on a key without a cell may have been forgotten. */
+export function forgottenBy(fenceMs: number): Moment {
+  if (fenceMs <= 0) return momentOf(NO_STAMP)
+  const stamp = Buffer.allocUnsafe(STAMP_BYTES)
+  writeStamp(stamp, 0, fenceMs, STAMP_COUNTER_MAX, NO_TAG)
+  return momentOf(stampText(stamp, 0))
+}

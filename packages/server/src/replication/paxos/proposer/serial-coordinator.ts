@@ -1,0 +1,437 @@
+import { type Random, sleep, type Timers } from '@cassiopeia/env'
+import {
+  CassioError,
+  invariant,
+  isLocked,
+  type KeyLock,
+  KeyMap,
+  KeySet,
+  keyHash,
+  type Moment,
+  momentOf,
+  type NodeCause,
+  STAMP_BYTES,
+  serialStateOf,
+  stampMs,
+  stampText,
+} from '@cassiopeia/protocol'
+import type { Stamper } from '../../../base/clock/stamper'
+import { Deadlines } from '../../../base/common/deadlines'
+import type { Span, Tracing } from '../../../base/telemetry/tracing'
+import type { Headers } from '../../headers/headers'
+import { copyOf, copyOfStamp } from '../../replica/promises'
+import { BusyKeys, showsContention } from '../common/contended-keys'
+import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
+import { type HeldLock, Histories, type Task } from '../operations/advance'
+import type { Electorate } from './electorate'
+import { KeyQueue, mayBeDone } from './key-queue'
+import { type LastCell, LastCells } from './last-cells'
+import { type AgreedCell, type CellTest, Look } from './phase'
+import { type RoundPorts, type RoundResult, runNextRound, runRound } from './round'
+import { late, TimedJob, Work } from './round-work'
+import type { SoleReplica } from './sole-replica'
+import { runSoleRound, type SoleRoundPorts } from './sole-round'
+import type { Turn, Turns } from './turns'
+
+export interface SerialCoordinatorParts {
+  /**
+   * Returns the replicas that currently decide on a partition.
+   * @param span Gets a child for each call to them.
+   * @throws CassioError if too few are live.
+   */
+  readonly electorate: (partition: number, span?: Span) => Electorate
+  readonly stamper: Pick<
+    Stamper,
+    'stamp' | 'whenReady' | 'refusal' | 'servingRefusal' | 'isTooFarAhead' | 'observe'
+  >
+  readonly timers: Timers
+  readonly random: Random
+  readonly time: { readonly nowMs: number; refresh(): number }
+  readonly wallMs: () => number
+  readonly tuning?: PaxosTuning
+  /** Returns this node's replica if the partition has no other one. */
+  readonly soleReplica?: (partition: number) => SoleReplica | undefined
+  /** Whether this node's own replica has promised this ballot, and taken nothing newer since. */
+  readonly isPromised?: (key: Buffer, hash: number, ballot: Buffer) => boolean
+  /** Without it, operations cannot open large collections. */
+  readonly headers?: Headers
+  /** Returns undefined as long as the cluster has no datacenters. */
+  readonly turns?: () => Turns | undefined
+  /** Called when another node changes a key at the same time. */
+  readonly onRefused?: (key: Buffer) => void
+  /** Whether a key's keyspace is gone for good. */
+  readonly isPurged?: (key: Buffer) => boolean
+  /** Called each time that an operation has to wait for a transaction. */
+  readonly onLocked?: (key: Buffer, lock: KeyLock) => void
+  /** Called with the cell of each round that is decided, and of each look that has agreed. */
+  readonly onDecided?: (key: Buffer, cell: Buffer | undefined) => void
+  readonly tracing?: Tracing | undefined
+}
+
+/** How a round has ended. A lock belongs to a transaction that must end first. */
+type RoundEnd = 'done' | 'refused' | HeldLock
+
+/**
+ * A round that was refused, or found a lock, is repeated after a random time. Its upper limit
+ * begins with the first value, and doubles each time up to the second, or up to `REST_TRIPS`
+ * round trips if these cross datacenters: a round has two. After a refusal it goes on up to
+ * `REFUSED_TRIPS`, which leaves time for the rounds of several other nodes.
+ */
+const REST_MS_MIN = 1
+const REST_MS_MAX = 64
+const REST_TRIPS = 4
+const REFUSED_TRIPS = 16
+/** The stamp of a backdated operation is at most this much older than the operation. */
+const BACKDATED_MS_MAX = 1_000
+
+/**
+ * Carries out SERIAL operations. Each key has one round at a time, which takes the operations that
+ * wait for the key by then. Other nodes may have rounds on the same key. If two rounds conflict,
+ * one is refused and repeated.
+ */
+export class SerialCoordinator {
+  private readonly roundPorts: RoundPorts = {
+    wallMs: () => this.parts.wallMs(),
+    ballot: () => this.ballot(),
+    patience: (tripMs = 0) => sleep(this.parts.timers, this.tuning.patienceMs + tripMs),
+  }
+  private readonly solePorts: SoleRoundPorts
+  private readonly tuning: PaxosTuning
+  private readonly lastCells: LastCells
+  private readonly histories = new Histories()
+  private readonly busy: BusyKeys
+  private readonly queues = new KeyMap<KeyQueue>()
+  /** The names of the keys on which a transaction of this node has the turn. */
+  private readonly sharedTurns = new KeySet()
+  private readonly deadlines: Deadlines
+  private closed = false
+
+  constructor(private readonly parts: SerialCoordinatorParts) {
+    this.tuning = parts.tuning ?? DEFAULT_TUNING
+    this.solePorts = {
+      wallMs: this.roundPorts.wallMs,
+      soleReplica: (partition) => parts.soleReplica?.(partition),
+      headers: parts.headers,
+    }
+    this.deadlines = new Deadlines(parts.timers, parts.time)
+    this.lastCells = new LastCells(this.tuning.lastCellsBytes)
+    this.busy = new BusyKeys(this.tuning.busyChanges)
+  }
+
+  /**
+   * @returns the task's result.
+   * @throws CassioError. `applied` is 'unknown' if the operation may have been done, or may still
+   * be.
+   */
+  run(key: Buffer, partition: number, task: Task, deadlineMs: number): Promise<unknown> {
+    if (this.closed) return Promise.reject(closed(task.isRepeat))
+    const wrongClock = this.refusalFor(task)
+    if (wrongClock !== undefined) return Promise.reject(wrongClock)
+    // The caller may have used up the time for other requests. A round would then only disturb
+    // others.
+    if (deadlineMs <= this.parts.time.refresh()) {
+      return Promise.reject(late({ mayBeDone: task.isRepeat }))
+    }
+    const name = key.toString('latin1')
+    let queue = this.queues.get(name)
+    const isIdle = queue === undefined
+    queue ??= new KeyQueue(copyOf(key, 0, key.length), name)
+    this.queues.set(name, queue)
+    const result = this.add(queue, task, deadlineMs, this.parts.tracing?.spanOf(key))
+    if (isIdle) void this.work(name, queue, partition)
+    return result
+  }
+
+  /** Whether this node is changing the key, or expects to do so soon. */
+  isBusy(key: Buffer): boolean {
+    const name = key.toString('latin1')
+    return this.queues.has(name) || this.lastCells.has(name)
+  }
+
+  /** Whether rounds are changing the key, or have left anything that its next round must know. */
+  hasRounds(key: Buffer): boolean {
+    const { queues, lastCells, histories } = this
+    const { headers } = this.parts
+    if (queues.size + lastCells.size + histories.size + (headers?.inFlight ?? 0) === 0) return false
+    const name = key.toString('latin1')
+    if (queues.has(name) || lastCells.has(name)) return true
+    return histories.get(name) !== undefined || headers?.whenShort(name) !== undefined
+  }
+
+  /**
+   * Lets rounds on these keys use a transaction's turn. Its reads would otherwise wait for it.
+   * @returns a function that ends this.
+   */
+  shareTurn(names: readonly string[]): () => void {
+    for (const name of names) {
+      this.sharedTurns.add(name)
+      this.queues.get(name)?.skipTurn()
+    }
+    return () => {
+      for (const name of names) this.sharedTurns.delete(name)
+    }
+  }
+
+  /** Whether a round on this key would have to wait for a turn, unless it unlocks. */
+  lacksTurn(key: Buffer): boolean {
+    if (this.parts.turns?.()?.isContended(key) !== true) return false
+    return !this.sharedTurns.has(key.toString('latin1'))
+  }
+
+  /** The number of keys with operations in progress. */
+  get size(): number {
+    return this.queues.size
+  }
+
+  close(): void {
+    this.closed = true
+    for (const queue of this.queues.values()) queue.rejectAll((job) => closed(mayBeDone(job)))
+    this.deadlines.close()
+  }
+
+  /** A node whose clock is wrong cannot tell which values have expired. */
+  private refusalFor({ isRepeat }: Pick<Task, 'isRepeat'>): CassioError | undefined {
+    const refusal = this.parts.stamper.servingRefusal
+    return refusal && withApplied(refusal, isRepeat)
+  }
+
+  private add(queue: KeyQueue, task: Task, deadlineMs: number, span?: Span): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      queue.add(new TimedJob(task, deadlineMs, span, resolve, reject, this.deadlines))
+    })
+  }
+
+  private async work(name: string, queue: KeyQueue, partition: number): Promise<void> {
+    // Operations that arrive in the same turn of the event loop share a round.
+    await Promise.resolve()
+    let restMs = REST_MS_MIN
+    let end: RoundEnd = 'done'
+    while (!queue.isEmpty && !this.closed) {
+      try {
+        const backlog = queue.isUrgent ? undefined : this.parts.headers?.whenShort(name)
+        if (backlog !== undefined) await backlog
+        const isHeld = typeof end === 'object' && (await this.isStillLocked(queue, partition, end))
+        if (!isHeld && this.needsTurn(queue) && queue.declineLocks()) continue
+        const turn = isHeld ? undefined : this.askForTurn(queue)
+        if (turn !== undefined && !(await this.awaitTurn(queue, turn))) continue
+        const beganMs = this.parts.time.refresh()
+        try {
+          if (!isHeld) end = await this.round(queue, partition)
+        } finally {
+          turn?.end()
+        }
+        // The wait for a turn replaces the backoff.
+        if (end === 'refused' && turn === undefined && this.needsTurn(queue)) continue
+        if (end === 'done') {
+          // If another node has competed for the key, it gets a turn, too.
+          if (restMs > REST_MS_MIN) await this.rest(queue, this.parts.random.unit() * restMs, false)
+          restMs = Math.max(REST_MS_MIN, restMs / 2)
+        } else {
+          // The backoff is long enough for a round of another node.
+          const tookMs = this.parts.time.refresh() - beganMs
+          const trips = end === 'refused' ? REFUSED_TRIPS : REST_TRIPS
+          const restMsMax = Math.max(REST_MS_MAX, trips * queue.tripMs)
+          if (end === 'refused') restMs = Math.max(restMs, Math.min(restMsMax, tookMs * 2))
+          else this.parts.onLocked?.(queue.key, end)
+          restMs = Math.min(restMsMax, restMs)
+          await this.rest(queue, this.parts.random.unit() * restMs, end !== 'refused')
+          restMs = Math.min(restMsMax, restMs * 2)
+        }
+      } catch (error) {
+        queue.rejectAll((job) => withApplied(error as CassioError, mayBeDone(job)))
+      }
+    }
+    invariant(this.queues.get(name) === queue, 'a key has one round at a time')
+    this.queues.delete(name)
+  }
+
+  private needsTurn(queue: KeyQueue): boolean {
+    return this.lacksTurn(queue.key) && !queue.endsTransaction
+  }
+
+  private askForTurn(queue: KeyQueue): Turn | undefined {
+    if (!this.needsTurn(queue)) return undefined
+    const endMs = queue.waiting.reduce((ms, { deadlineMs }) => Math.max(ms, deadlineMs), 0)
+    return this.parts.turns!()!.ask([queue.key], endMs - this.parts.time.refresh())
+  }
+
+  /** @returns whether a round may begin. Otherwise the turn has been ended. */
+  private async awaitTurn(queue: KeyQueue, turn: Turn): Promise<boolean> {
+    const hasBegun = await new Promise<boolean>((resolve) => {
+      queue.skipTurn = () => resolve(true)
+      void turn.begun.then(resolve)
+    })
+    if (hasBegun && !queue.isEmpty && !this.closed) return true
+    turn.end()
+    return false
+  }
+
+  /**
+   * Checks the lock by a read, because a round would disturb the node that ends the transaction.
+   */
+  private async isStillLocked(
+    queue: KeyQueue,
+    partition: number,
+    { transaction }: HeldLock,
+  ): Promise<boolean> {
+    if (queue.isUrgent) return false
+    const cell = (await this.lookUp(queue.key, partition))?.cell
+    if (cell === undefined || !isLocked(cell, 0) || queue.isUrgent) return false
+    return serialStateOf(cell, 0).lock?.transaction === transaction
+  }
+
+  /**
+   * Reads a key without a round: see `Look`. The result is undefined at the deadline, because the
+   * replicas may stay silent for longer than many callers wait.
+   * @throws CassioError if too few replicas are live.
+   */
+  async lookUp(
+    key: Buffer,
+    partition: number,
+    deadlineMs = Number.POSITIVE_INFINITY,
+    isEnough?: CellTest,
+  ): Promise<AgreedCell | undefined> {
+    const wrongClock = this.refusalFor({ isRepeat: false })
+    if (wrongClock !== undefined) throw wrongClock
+    const span = this.parts.tracing?.spanOf(key)?.child('lookup')
+    const electorate = this.parts.electorate(partition, span)
+    const look = new Look(electorate, key, this.roundPorts.patience, isEnough)
+    const limit = { dueMs: deadlineMs, dueIndex: -1, onDue: () => look.giveUp() }
+    this.parts.time.refresh()
+    if (deadlineMs !== Number.POSITIVE_INFINITY) this.deadlines.add(limit)
+    const agreed = await look.run()
+    this.deadlines.remove(limit)
+    span?.end()
+    if (agreed !== undefined && electorate.onDecided !== undefined && isEnough === undefined) {
+      this.parts.onDecided?.(key, agreed.cell)
+    }
+    return agreed
+  }
+
+  /** @throws CassioError if a further round would fail, too. */
+  private async round(queue: KeyQueue, partition: number): Promise<RoundEnd> {
+    const { stamper, time, tracing } = this.parts
+    const { key, name } = queue
+    // The next ballot may have been promised before the clock went wrong.
+    if (stamper.servingRefusal !== undefined) throw stamper.servingRefusal
+    // Its partition has no replicas, or those of the next keyspace, which would refuse each round.
+    if (this.parts.isPurged?.(key))
+      throw new CassioError('CASSIO_NO_KEYSPACE', 'the keyspace was purged')
+    const trace = tracing && new (tracedRounds().RoundTrace)(tracing, queue.waiting)
+    const replicas = this.parts.electorate(partition, trace?.span)
+    const last = this.lastCells.take(name, replicas.version)
+    const taken = last?.next ?? this.ballot()
+    const ballot = Buffer.isBuffer(taken) ? taken : await taken
+    const history = this.histories.get(name)
+    const hash = keyHash(key, 0, key.length)
+    queue.tripMs = replicas.tripMs ?? 0
+    const isBusy = this.busy.note(hash, time.nowMs, queue.tripMs)
+    const earlier = last && this.earlierMoment(key, hash, last)
+    const moment = momentOf(stampText(ballot, 0))
+    const elements = this.parts.headers?.begin('change', queue.refusedElements)
+    queue.refusedElements = undefined
+    const work = new Work(queue, moment, earlier, time, history, isBusy, this.tuning, elements)
+    const ports = this.roundPorts
+    const alone =
+      last === undefined && this.solePorts.soleReplica(partition) !== undefined
+        ? await runSoleRound(key, partition, ballot, work, this.solePorts)
+        : undefined
+    const running =
+      alone ??
+      (last === undefined
+        ? runRound(key, replicas, ballot, work, ports)
+        : runNextRound(key, replicas, last, work, ports))
+    trace?.endWith(running, work)
+    const result = await running
+    if (result.state === 'decided') {
+      if (result.last !== undefined) this.lastCells.put(name, result.last)
+      invariant(result.last === undefined || alone === undefined, 'a sole replica promises nothing')
+      this.histories.set(name, result.history)
+      const { cell, isChanged = false } = result.decided ?? {}
+      if (cell !== undefined) this.parts.headers?.onDecided(key, cell, isChanged)
+      if (cell !== undefined) this.parts.onDecided?.(key, cell)
+      // All names are ahead of this node's stamps. A sole replica waits for nothing, and would
+      // repeat such rounds without a turn of the event loop, in which its stamps can catch up.
+      if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)
+      return work.settle(result.outcomes) && result.lock !== undefined ? result.lock : 'done'
+    }
+    for (const stamp of result.above)
+      if (!stamper.isTooFarAhead(stamp, 0)) stamper.observe(stamp, 0)
+    work.putBack(result.isUndone)
+    queue.refusedElements = elements
+    if (showsContention(ballot, result.above, this.parts.wallMs())) this.parts.onRefused?.(key)
+    // Another node has written the key since the ballot was promised, but may have finished by now.
+    if (last !== undefined) return this.round(queue, partition)
+    this.giveUpIfHopeless(result)
+    return 'refused'
+  }
+
+  /**
+   * Returns the moment to which names may be backdated, so that operations can use the ballot that
+   * was promised ahead of time. Undefined if another write has probably come since: after the
+   * refusal, a repeat with so early a name might not find out whether it was done.
+   */
+  private earlierMoment(key: Buffer, hash: number, { next }: LastCell): Moment | undefined {
+    const isRecent = this.parts.wallMs() - stampMs(next, 0) <= BACKDATED_MS_MAX
+    if (!isRecent || this.parts.isPromised?.(key, hash, next) !== true) return undefined
+    // The latest moment before the ballot's. With that of the last cell, a repeat would give up as
+    // soon as the record has dropped one operation of the last round.
+    const earlier = copyOfStamp(next, 0)
+    let at = STAMP_BYTES / 2 - 1
+    for (; earlier[at] === 0; at -= 1) earlier[at] = 0xff
+    earlier[at]! -= 1
+    return momentOf(stampText(earlier, 0))
+  }
+
+  /**
+   * Throws if a repeated round would be refused again, because no other node's round was the cause.
+   */
+  private giveUpIfHopeless({ above, causes }: RoundResult & { state: 'refused' }): void {
+    const isTransient = ({ code }: NodeCause) =>
+      ['CASSIO_STALE_MAP', 'CASSIO_OVERLOADED', 'CASSIO_TIMEOUT', 'CASSIO_CONNECTION'].includes(
+        code,
+      )
+    if (above.length > 0 || causes.some(isTransient)) return
+    const [cause] = causes
+    const code = causes.every((each) => each.code === cause?.code) ? cause?.code : undefined
+    throw new CassioError(code ?? 'CASSIO_FAILED', cause?.message ?? 'replicas refused', { causes })
+  }
+
+  /** @throws CassioError if this node must not stamp. */
+  private ballot(): Buffer | Promise<Buffer> {
+    const { stamper } = this.parts
+    const refusal = stamper.refusal()
+    if (refusal !== undefined) throw refusal
+    const ballot = Buffer.allocUnsafe(STAMP_BYTES)
+    if (stamper.stamp(ballot, 0)) return ballot
+    return new Promise<void>((resolve) => stamper.whenReady(resolve)).then(() => this.ballot())
+  }
+
+  /** @param isForLock The pause ends when an operation arrives that need not wait for locks. */
+  private rest(queue: KeyQueue, ms: number, isForLock: boolean): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.parts.timers.after(ms, resolve)
+      if (!isForLock) return
+      queue.onUrgent = () => {
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+}
+
+/** Loads the code for traces of rounds, which most nodes never need. */
+export function tracedRounds(): typeof import('./traced-rounds') {
+  return require('./traced-rounds')
+}
+
+function closed(isInDoubt: boolean): CassioError {
+  const applied = isInDoubt ? 'unknown' : 'none'
+  return new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied })
+}
+
+function withApplied(error: CassioError, isInDoubt: boolean): CassioError {
+  const { code, message, causes, advice } = error
+  const applied = isInDoubt ? 'unknown' : 'none'
+  return new CassioError(code, message, { causes, applied, advice })
+}

@@ -1,0 +1,165 @@
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  cellSize,
+  copyBytes,
+  invariant,
+  isLocked,
+  isSameByStamp,
+  keyHash,
+  type ReplicaOutcome,
+  stampCounter,
+  stampMs,
+} from '@cassiopeia/protocol'
+import type { CellStore, ReadSink, WriteSink } from '@cassiopeia/storage'
+import type { LocalReplica, PlacedCell } from '../../replica/local-replica'
+import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
+import { KnownCells } from '../steps/known-cells'
+
+/** The newest cell of a key in this turn of the event loop. Undefined if the key has none. */
+export interface OwnCell {
+  readonly cell: Buffer | undefined
+}
+
+export interface SoleReplicaParts {
+  readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled' | 'group'>
+  readonly local: LocalReplica
+  readonly tuning?: PaxosTuning
+}
+
+/**
+ * If writes have interrupted this many loads of a key, it is left to rounds, which keep plain
+ * writes out.
+ */
+const LOADS_MAX = 4
+
+/**
+ * Keys whose only replica is this node. Everything in its store is decided, so operations on them
+ * need neither promises nor locks:
+ *
+ * 1. `find` returns the newest cell of a key, unless a write to that key is in progress, which may
+ *    still fail.
+ * 2. The operation works on that cell, and `write` passes the result to the store in the same turn
+ *    of the event loop. So no other write can come between.
+ * 3. The store takes all cells of a call as one group: they become visible together, and survive a
+ *    crash together.
+ *
+ * Plain writes and rounds may use the same keys at the same time. A plain write with an older stamp
+ * that arrives later finds a SERIAL cell above it, and is then done as a SERIAL operation. A round
+ * with an older ballot is refused.
+ */
+export class SoleReplica {
+  /**
+   * Large cells that were written last, so that they need not be copied from the store each time.
+   */
+  private readonly written: KnownCells
+
+  constructor(private readonly parts: SoleReplicaParts) {
+    this.written = new KnownCells(parts.tuning ?? DEFAULT_TUNING)
+  }
+
+  /** @returns undefined if the cell cannot be read in this turn: see `load`. */
+  find(key: Buffer, partition: number, hash: number): OwnCell | undefined {
+    const { store, local } = this.parts
+    // Cells of a partition that must still be emptied may have been deleted elsewhere.
+    if (local.closed.has(partition) || store.isPending(hash)) return undefined
+    const known = this.written.toName(key)
+    let found: OwnCell | undefined
+    const sink: ReadSink = {
+      onRead(_token, cell, at) {
+        const isKnown = cell && known && isSameByStamp(cell, at, known, 0)
+        found = { cell: isKnown ? known : cell && copyOf(cell, at) }
+      },
+      onReadFailed() {},
+    }
+    if (!store.readNow(key, 0, key.length, partition, hash, sink, 0)) return undefined
+    // When there were other replicas, a transaction may have locked the key.
+    return found?.cell !== undefined && isLocked(found.cell, 0) ? undefined : found
+  }
+
+  /**
+   * Loads a key from files after `find` has failed, and waits for writes that are in progress.
+   * @returns whether `find` will probably succeed now.
+   * @throws CassioError as reads do.
+   */
+  async load(key: Buffer, partition: number): Promise<boolean> {
+    const { store } = this.parts
+    const hash = keyHash(key, 0, key.length)
+    for (let loads = 0; loads < LOADS_MAX; loads += 1) {
+      if (store.isPending(hash)) await store.settled()
+      const cell = await this.read(key, partition, hash)
+      if (cell !== undefined && isLocked(cell, 0)) return false
+      if (this.find(key, partition, hash) !== undefined) return true
+    }
+    return false
+  }
+
+  /** Operations up to this time may have been forgotten for a key without a cell. */
+  forgottenMs(partition: number, hash: number): number {
+    return this.parts.local.forgottenMs(partition, hash)
+  }
+
+  /**
+   * Passes all of these cells to the store, or none.
+   * @returns undefined if the store refuses them now. Otherwise a promise that resolves once they
+   * are durable, and rejects with a CassioError if they are not.
+   */
+  write(cells: readonly PlacedCell[]): Promise<void> | undefined {
+    let sink!: WriteSink
+    const written = new Promise<void>((resolve, reject) => {
+      let left = cells.length
+      sink = {
+        // This is called even if a newer cell has come since.
+        onWritten: () => {
+          invariant(left > 0, 'the store confirms each cell once')
+          left -= 1
+          if (left === 0) resolve()
+        },
+        onWriteFailed: (_token, error) => reject(error),
+      }
+    })
+    const refusal = this.give(cells, sink)
+    if (refusal === undefined) return written
+    if (refusal instanceof CassioError && refusal.code !== 'CASSIO_OVERLOADED') {
+      return Promise.reject(refusal)
+    }
+    return undefined
+  }
+
+  /**
+   * Like `write`, but `sink` gets an answer for each cell, after this call.
+   * @returns why the cells are refused, if they are.
+   */
+  give(cells: readonly PlacedCell[], sink: WriteSink): ReplicaOutcome | CassioError | undefined {
+    const { store, local } = this.parts
+    invariant(cells.length > 0, 'a group has cells')
+    const refusal = local.writeTogether(store, cells, sink)
+    if (refusal === undefined) for (const { cell } of cells) this.written.keep(cell)
+    return refusal
+  }
+
+  private read(key: Buffer, partition: number, hash: number): Promise<Buffer | undefined> {
+    return new Promise((resolve, reject) => {
+      const sink: ReadSink = {
+        onRead(_token, cell, at) {
+          resolve(cell && copyOf(cell, at))
+        },
+        onReadFailed: (_token, error) => reject(error),
+      }
+      this.parts.store.read(key, 0, key.length, partition, hash, sink, 0)
+    })
+  }
+}
+
+function copyOf(cell: Buffer, at: number): Buffer {
+  const copy = Buffer.allocUnsafe(cellSize(cell, at))
+  copyBytes(cell, at, at + copy.length, copy, 0)
+  return copy
+}
+
+/** Whether a ballot may follow a cell. The moments of a key's stamps must rise. */
+export function mayFollow(ballot: Buffer, { cell }: OwnCell): boolean {
+  if (cell === undefined) return true
+  const laterMs = stampMs(ballot, 0) - stampMs(cell, CELL_STAMP_AT)
+  return (laterMs || stampCounter(ballot, 0) - stampCounter(cell, CELL_STAMP_AT)) > 0
+}

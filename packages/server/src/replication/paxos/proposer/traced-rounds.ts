@@ -1,0 +1,64 @@
+import type { Span, Tracing } from '../../../base/telemetry/tracing'
+import { type Acceptor, STEP_METHODS, type StepSink } from '../steps/step'
+import type { Electorate } from './electorate'
+import type { Job } from './key-queue'
+import type { RoundResult } from './round'
+
+/** The spans of one round. A round serves many operations, of which any may be traced. */
+export class RoundTrace {
+  /** The span that gets the calls to replicas as children. */
+  readonly span: Span | undefined
+  private readonly parent: Span | undefined
+  private readonly beganMs: number
+
+  /** @param waiting The operations that wait as the round begins. Others may join it. */
+  constructor(
+    private readonly tracing: Tracing,
+    waiting: readonly Job[],
+  ) {
+    this.beganMs = tracing.nowMs()
+    this.parent = waiting.find(({ span, isOver }) => span !== undefined && !isOver)?.span
+    this.span = this.parent?.child('round')
+  }
+
+  /** Ends the span with the round. Other traced operations get a span that links to it. */
+  endWith(round: RoundResult | Promise<RoundResult>, work: { readonly jobs: readonly Job[] }) {
+    const end = ({ state }: RoundResult) => {
+      const attributes = { 'cassiopeia.outcome': state, 'cassiopeia.operations': work.jobs.length }
+      this.span?.end(attributes)
+      for (const { span } of work.jobs) {
+        if (span === undefined || span === this.parent) continue
+        this.tracing.shared(span, 'round', this.beganMs, this.span, attributes)
+      }
+    }
+    Promise.resolve(round).then(end, ({ code = 'CASSIO_INTERNAL' }) => this.span?.fail(code))
+  }
+}
+
+/** Returns the same electorate, with a child of `span` for each step. */
+export function tracedElectorate(span: Span, electorate: Electorate): Electorate {
+  return { ...electorate, replicas: electorate.replicas.map((each) => tracedAcceptor(span, each)) }
+}
+
+function tracedAcceptor(span: Span, acceptor: Acceptor): Acceptor {
+  const send: Acceptor['send'] = (step, sink, token) => {
+    // The span of a step to another node begins and ends on the wire.
+    if (acceptor.isRemote) span.carry(step)
+    const child = acceptor.isRemote ? undefined : span.child(STEP_METHODS[step.kind])
+    acceptor.send(step, child === undefined ? sink : ending(child, sink), token)
+  }
+  return { ...acceptor, send }
+}
+
+function ending(span: Span, sink: StepSink): StepSink {
+  return {
+    onAnswer: (token, answer) => {
+      span.end()
+      sink.onAnswer(token, answer)
+    },
+    onFailed: (token, error) => {
+      span.fail(error.code ?? 'CASSIO_INTERNAL')
+      sink.onFailed(token, error)
+    },
+  }
+}

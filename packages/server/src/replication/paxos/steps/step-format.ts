@@ -1,0 +1,188 @@
+import {
+  Call,
+  CELL_HEADER_BYTES,
+  cellFault,
+  cellKey,
+  copyBytes,
+  KEY_BYTES_MAX,
+  Reply,
+  readUint16,
+  readUint32,
+  STAMP_BYTES,
+  stampText,
+  writeUint16,
+  writeUint32,
+} from '@cassiopeia/protocol'
+import { copyOfStamp } from '../../replica/promises'
+import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
+
+/**
+ * STEP begins like CALL, and shares its ids. A step that fails is answered by FAULT.
+ *
+ *    0  u32  id
+ *    4  f64  deadline, by the receiver's monotonic clock
+ *   12  u8   `StepKind`
+ *   13  u8   which stamps follow: 1 ballot, 2 known, 4 parent
+ *   14  u32  epoch
+ *   18  u32  partition
+ *   22  u16  bytes of the key; 0 if a cell follows, which contains the key
+ *   24       the stamps, the key, and the cell or difference
+ *
+ * STEP_ACK:
+ *
+ *    0  u32  id
+ *    4  u8   `Outcome`
+ *    5  f64  `StepAnswer.fenceMs`
+ *   13       the cell or the stamp, if the outcome has one
+ */
+const Request = Object.freeze({
+  kind: 12,
+  has: 13,
+  epoch: 14,
+  partition: 18,
+  keyBytes: 22,
+  rest: 24,
+})
+const Has = Object.freeze({ ballot: 1, known: 2, parent: 4 })
+const Answer = Object.freeze({ outcome: 4, fence: 5, rest: 13 })
+const Outcome = Object.freeze({ nothing: 0, cell: 1, known: 2, above: 3, baseMissing: 4 })
+
+/** The stamps that each kind must have, and those that it may have. */
+const STAMPS: readonly (readonly [required: number, allowed: number] | undefined)[] = Object.assign(
+  [],
+  {
+    [StepKind.prepare]: [Has.ballot, Has.ballot | Has.known],
+    [StepKind.accept]: [0, Has.ballot | Has.parent],
+    [StepKind.look]: [0, Has.known],
+    [StepKind.change]: [Has.known, Has.ballot | Has.known | Has.parent],
+    [StepKind.spread]: [0, Has.parent],
+  },
+)
+
+export function stepBytes(step: Step): number {
+  const body = step.cell?.length ?? step.key.length + (step.difference?.length ?? 0)
+  return Request.rest + stampsBytes(stampsOf(step)) + body
+}
+
+/** Fills `stepBytes` bytes. */
+export function writeStep(
+  target: Buffer,
+  from: number,
+  id: number,
+  deadlineMs: number,
+  step: Step,
+): void {
+  const { ballot, known, parent, key, cell, difference } = step
+  writeUint32(target, from + Call.id, id)
+  target.writeDoubleBE(deadlineMs, from + Call.deadline)
+  target[from + Request.kind] = step.kind
+  target[from + Request.has] = stampsOf(step)
+  writeUint32(target, from + Request.epoch, step.epoch)
+  writeUint32(target, from + Request.partition, step.partition)
+  writeUint16(target, from + Request.keyBytes, cell === undefined ? key.length : 0)
+  let at = from + Request.rest
+  if (ballot !== undefined) at = put(ballot, target, at)
+  if (known !== undefined) at = put(known, target, at)
+  if (parent !== undefined) at += target.write(parent, at, STAMP_BYTES, 'hex')
+  at = put(cell ?? key, target, at)
+  if (difference !== undefined) put(difference, target, at)
+}
+
+/** @returns a step whose bytes are views of `source`; undefined if it is malformed. */
+export function readStep(source: Buffer, from: number, to: number): Step | undefined {
+  if (to - from < Request.rest) return undefined
+  const kind = source[from + Request.kind] as StepKind
+  const has = source[from + Request.has]!
+  const stamps = STAMPS[kind]
+  if (stamps === undefined || (stamps[0] & ~has) !== 0 || (has & ~stamps[1]) !== 0) return undefined
+  const keyAt = from + Request.rest + stampsBytes(has)
+  const keyBytes = readUint16(source, from + Request.keyBytes)
+  const keyTo = keyAt + keyBytes
+  const hasCell = kind === StepKind.accept || kind === StepKind.spread
+  const isValid = hasCell
+    ? keyBytes === 0 && cellFault(source, keyAt, to) === undefined
+    : keyBytes > 0 &&
+      keyBytes <= KEY_BYTES_MAX &&
+      (kind === StepKind.change ? keyTo <= to : keyTo === to)
+  if (!isValid) return undefined
+  const key = hasCell ? cellKey(source, keyAt) : source.subarray(keyAt, keyTo)
+  const epoch = readUint32(source, from + Request.epoch)
+  const step = new Step(kind, epoch, readUint32(source, from + Request.partition), key)
+  if (hasCell) step.cell = source.subarray(keyAt, to)
+  else if (kind === StepKind.change) step.difference = source.subarray(keyTo, to)
+  const ballotAt = from + Request.rest
+  const knownAt = ballotAt + stampsBytes(has & Has.ballot)
+  if ((has & Has.ballot) !== 0) step.ballot = source.subarray(ballotAt, knownAt)
+  if ((has & Has.known) !== 0) step.known = source.subarray(knownAt, knownAt + STAMP_BYTES)
+  if ((has & Has.parent) !== 0) step.parent = stampText(source, keyAt - STAMP_BYTES)
+  return step
+}
+
+export function answerBytes({ above, cell }: StepAnswer): number {
+  return Answer.rest + ((above ?? cell)?.length ?? 0)
+}
+
+/** Fills `answerBytes` bytes. */
+export function writeAnswer(target: Buffer, from: number, id: number, answer: StepAnswer): void {
+  writeUint32(target, from + Reply.id, id)
+  target[from + Answer.outcome] = outcomeOf(answer)
+  target.writeDoubleBE(answer.fenceMs, from + Answer.fence)
+  const body = answer.above ?? answer.cell
+  if (body !== undefined) put(body, target, from + Answer.rest)
+}
+
+/** @returns an answer whose cell is a view of `source`; undefined if it is malformed. */
+export function readAnswer(source: Buffer, from: number, to: number): StepAnswer | undefined {
+  const at = from + Answer.rest
+  if (at > to) return undefined
+  const outcome = source[from + Answer.outcome]!
+  const fenceMs = source.readDoubleBE(from + Answer.fence)
+  if (!Number.isSafeInteger(fenceMs) || outcome > Outcome.baseMissing) return undefined
+  if (outcome === Outcome.above) {
+    return to - at === STAMP_BYTES ? refusalAbove(copyOfStamp(source, at)) : undefined
+  }
+  const hasCell = outcome === Outcome.cell
+  if (hasCell ? cellFault(source, at, to) !== undefined : at !== to) return undefined
+  if (outcome === Outcome.nothing && fenceMs === 0) return TAKEN
+  const answer = new StepAnswer()
+  answer.fenceMs = fenceMs
+  answer.isKnown = outcome === Outcome.known
+  answer.isBaseMissing = outcome === Outcome.baseMissing
+  if (hasCell) answer.cell = source.subarray(at, to)
+  return answer
+}
+
+/** For calls, whose fields may be anything. */
+export function isKey(key: unknown): boolean {
+  return Buffer.isBuffer(key) && key.length > 0 && key.length <= KEY_BYTES_MAX
+}
+
+export function isCell(cell: unknown): boolean {
+  return (
+    Buffer.isBuffer(cell) &&
+    cell.length > CELL_HEADER_BYTES &&
+    cellFault(cell, 0, cell.length) === undefined
+  )
+}
+
+function outcomeOf({ above, cell, isKnown, isBaseMissing }: StepAnswer): number {
+  if (above !== undefined) return Outcome.above
+  if (cell !== undefined) return Outcome.cell
+  if (isKnown) return Outcome.known
+  return isBaseMissing ? Outcome.baseMissing : Outcome.nothing
+}
+
+function stampsOf({ ballot, known, parent }: Step): number {
+  return (ballot ? Has.ballot : 0) | (known ? Has.known : 0) | (parent ? Has.parent : 0)
+}
+
+function stampsBytes(has: number): number {
+  return STAMP_BYTES * ((has & 1) + ((has >> 1) & 1) + (has >> 2))
+}
+
+/** @returns the offset behind the bytes. */
+function put(bytes: Buffer, target: Buffer, at: number): number {
+  if (bytes.length > STAMP_BYTES) target.set(bytes, at)
+  else copyBytes(bytes, 0, bytes.length, target, at)
+  return at + bytes.length
+}

@@ -1,0 +1,135 @@
+import { bytesOfWords, wordsOf } from '../../words'
+
+/**
+ * Finds the keys of a delete table: a hash table with open addressing, in place of a Bloom filter.
+ * It says that a key is not in the table, or names a block and a cell in it. That cell may belong
+ * to another key with the same tag, so the caller must read it and compare the keys. Pure.
+ *
+ * The payload consists of u32 slots. Their number is a power of two, and at least a quarter of them
+ * are empty. An empty slot is 0; others have these bits, from the highest on:
+ *
+ *    8 bits  tag of the key's hash
+ *   16 bits  number of the block, plus 1
+ *    8 bits  number of the cell in its block
+ *
+ * A key goes into the first empty slot at or after its home slot, wrapping around at the end. A
+ * loaded payload is used without a copy.
+ * @see docs/internals/formats/table.md for how a hash determines the home slot and the tag.
+ */
+export const LOCATOR_BLOCKS_MAX = 0xffff
+export const LOCATOR_BLOCK_CELLS_MAX = 0x100
+
+const SLOT_BYTES = 4
+const SLOTS_MIN = 2
+const TAG_SHIFT = 24
+const BLOCK_SHIFT = 8
+const CELL_MASK = 0xff
+/** The bits of a slot without its tag. */
+const LOCATION_MASK = 0xff_ffff
+
+/** Returned by `find` when no key with such a hash is in the table. */
+export const NO_LOCATION = 0
+
+export class KeyLocator {
+  private readonly mask: number
+  private readonly shift: number
+
+  private constructor(private readonly slots: Uint32Array) {
+    this.mask = slots.length - 1
+    this.shift = homeShift(slots.length)
+  }
+
+  /** @param payload Belongs to the locator from now on. @returns undefined when it is malformed. */
+  static decode(payload: Buffer): KeyLocator | undefined {
+    const slots = payload.length / SLOT_BYTES
+    // Refuse numbers that are not a power of two, or not whole.
+    if (slots < SLOTS_MIN || slots !== 2 ** (31 - Math.clz32(slots))) return undefined
+    const words = wordsOf(payload)
+    // Without an empty slot a search would never end.
+    return words.includes(0) ? new KeyLocator(words) : undefined
+  }
+
+  /**
+   * Finds the first key whose hash has the same tag. In all but a few percent of cases that is the
+   * key itself.
+   * @param hash 0 to 2^52 − 1.
+   * @returns a number for `locatedBlock` and `locatedCell`, or NO_LOCATION.
+   */
+  find(hash: number): number {
+    const { mask, slots } = this
+    const mixed = mixHash(hash)
+    const tag = tagOf(mixed)
+    for (let at = mixed >>> this.shift; ; at = (at + 1) & mask) {
+      const slot = slots[at]!
+      if (slot === 0) return NO_LOCATION
+      if (slot >>> TAG_SHIFT === tag) return slot & LOCATION_MASK
+    }
+  }
+}
+
+export function locatedBlock(location: number): number {
+  return (location >>> BLOCK_SHIFT) - 1
+}
+
+/** The cell's number in its block. */
+export function locatedCell(location: number): number {
+  return location & CELL_MASK
+}
+
+/**
+ * Encodes the payload for a table.
+ *
+ * @param hashes The hashes of all keys, in their order.
+ * @param blockCells The number of keys in each block.
+ * @returns undefined when there are more blocks, or more cells in a block, than a slot can name.
+ */
+export function encodeLocator(hashes: Float64Array, blockCells: Float64Array): Buffer | undefined {
+  if (blockCells.length > LOCATOR_BLOCKS_MAX) return undefined
+  if (blockCells.some((cells) => cells > LOCATOR_BLOCK_CELLS_MAX)) return undefined
+  const slots = new Uint32Array(slotsFor(hashes.length))
+  const shift = homeShift(slots.length)
+  const mask = slots.length - 1
+  let next = 0
+  for (let block = 0; block < blockCells.length; block += 1) {
+    for (let cell = 0; cell < blockCells[block]!; cell += 1) {
+      const mixed = mixHash(hashes[next]!)
+      let at = mixed >>> shift
+      while (slots[at] !== 0) at = (at + 1) & mask
+      slots[at] = (tagOf(mixed) << TAG_SHIFT) | ((block + 1) << BLOCK_SHIFT) | cell
+      next += 1
+    }
+  }
+  return bytesOfWords(slots)
+}
+
+/** At most three quarters of the slots are used, and more than three eighths. */
+export function slotsFor(keys: number): number {
+  let slots = SLOTS_MIN
+  while (slots * 3 < keys * 4) slots *= 2
+  return slots
+}
+
+/** The mixed hash is shifted right by this many bits to get its home slot. */
+function homeShift(slots: number): number {
+  return Math.clz32(slots) + 1
+}
+
+/**
+ * Mixes a hash to 32 bits, of which the highest give the home slot and the lowest the tag. It must
+ * mix well, because the keys of a table may share the bits of their hashes that chose the
+ * partition.
+ */
+export function mixHash(hash: number): number {
+  return scramble(hash ^ Math.imul(hash / 0x1_0000_0000, 0xc2b2ae3d))
+}
+
+/** @see Wellons, "Prospecting for hash functions", 2018: this is its `lowbias32`. */
+export function scramble(word: number): number {
+  let mixed = Math.imul(word ^ (word >>> 16), 0x7feb352d)
+  mixed = Math.imul(mixed ^ (mixed >>> 15), 0x846ca68b)
+  return mixed ^ (mixed >>> 16)
+}
+
+function tagOf(mixed: number): number {
+  return mixed & 0xff
+}

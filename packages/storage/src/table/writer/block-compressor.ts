@@ -1,0 +1,52 @@
+import { deflateBlock } from '@cassiopeia/protocol'
+import type { BlockCompression } from '../table-info'
+
+/** With 'deflate', a block is stored compressed if it shrinks to this share of its size. */
+const SHARE_MAX = 7 / 8
+/**
+ * Like `SHARE_MAX`, for 'sampled'. Headers and keys alone shrink a block of small random values to
+ * four fifths, which is not worth inflating it for each read.
+ */
+const SAMPLED_SHARE_MAX = 2 / 3
+/** 'sampled' leaves larger blocks alone, because the event loop would have to inflate them. */
+const SAMPLED_BYTES_MAX = 64 * 1024
+/** 'sampled' begins to skip blocks after this many in a row have not shrunk enough. */
+const FAILURES_MIN = 4
+/** The most blocks that 'sampled' skips between two samples. */
+const SKIPPED_MAX = 64
+
+/**
+ * Decides which data blocks of one table are stored compressed.
+ *
+ * Compressing a block takes several times as long as merging its cells, whether it shrinks or not.
+ * With 'sampled' each further failure doubles the number of blocks that are skipped, and the
+ * first success ends the skipping: another partition or prefix may hold other data.
+ */
+export class BlockCompressor {
+  private failures = 0
+  private toSkip = 0
+
+  constructor(private readonly compression: BlockCompression) {}
+
+  /** @returns the compressed payload; undefined if the block should be stored as it is. */
+  compress(payload: Buffer): Buffer | undefined {
+    if (this.compression === 'none') return undefined
+    if (this.compression === 'deflate') return deflateTo(payload, SHARE_MAX)
+    if (payload.length > SAMPLED_BYTES_MAX) return undefined
+    if (this.toSkip > 0) {
+      this.toSkip -= 1
+      return undefined
+    }
+    const stored = deflateTo(payload, SAMPLED_SHARE_MAX)
+    this.failures = stored === undefined ? this.failures + 1 : 0
+    if (this.failures >= FAILURES_MIN) {
+      this.toSkip = Math.min(SKIPPED_MAX, 2 ** (this.failures - FAILURES_MIN))
+    }
+    return stored
+  }
+}
+
+function deflateTo(payload: Buffer, shareMax: number): Buffer | undefined {
+  const stored = deflateBlock(payload)
+  return stored.length <= payload.length * shareMax ? stored : undefined
+}

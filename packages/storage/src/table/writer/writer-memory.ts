@@ -1,0 +1,50 @@
+import { NumberList } from '../../number-list'
+import { TableIndexBuilder } from '../table-index'
+import { BlockBuilder } from './block-builder'
+import { OutputChunks } from './output-buffer'
+
+/** The reusable parts of a table writer, apart from its output. */
+export interface WriterTools {
+  readonly builder: BlockBuilder
+  readonly index: TableIndexBuilder
+  /** The hashes of all keys. */
+  readonly hashes: NumberList
+  /** The number of keys in each block. */
+  readonly blockCells: NumberList
+  /** The expiry times of the cells that expire. */
+  readonly expiries: NumberList
+}
+
+/**
+ * Memory that the table writers of a job share. Each one reuses what earlier ones have released, so
+ * that many small tables produce no more garbage than a large one.
+ */
+export class WriterMemory {
+  readonly chunks: OutputChunks = new OutputChunks()
+  private readonly idle: WriterTools[] = []
+
+  /** @param blockBytes As in the writers' settings. */
+  constructor(private readonly blockBytes: number) {}
+
+  take(): WriterTools {
+    return (
+      this.idle.pop() ?? {
+        builder: new BlockBuilder(this.blockBytes),
+        index: new TableIndexBuilder(),
+        hashes: new NumberList(),
+        blockCells: new NumberList(),
+        expiries: new NumberList(),
+      }
+    )
+  }
+
+  /** Takes the tools back. The caller may not use them afterwards. */
+  give(tools: WriterTools): void {
+    tools.builder.clear()
+    tools.index.clear()
+    tools.hashes.clear()
+    tools.blockCells.clear()
+    tools.expiries.clear()
+    this.idle.push(tools)
+  }
+}

@@ -1,0 +1,36 @@
+import { KeyedRandom } from '@cassiopeia/env'
+import { inflateBlock } from '@cassiopeia/protocol'
+import { BlockCompressor } from '../../../src/table/writer/block-compressor'
+
+const NOISE = Buffer.from(new KeyedRandom(1, 'blocks').bytes(4_096))
+const TEXT = Buffer.alloc(4_096, 'some text')
+
+/** How many blocks of text are stored as they are, before one is compressed. */
+function skipped(compressor: BlockCompressor): number {
+  let count = 0
+  while (compressor.compress(TEXT) === undefined) count += 1
+  return count
+}
+
+describe('block compressor', () => {
+  test.each([
+    ['sampled', 3, 0],
+    ['sampled', 4, 1],
+    // The samples were 75 of these blocks.
+    ['sampled', 4_298, 64],
+    ['deflate', 100, 0],
+  ] as const)('block compressor: %s, after %i blocks of noise: skips %i', (mode, noisy, skips) => {
+    const compressor = new BlockCompressor(mode)
+    for (let i = 0; i < noisy; i += 1) expect(compressor.compress(NOISE)).toBeUndefined()
+    expect([skipped(compressor), skipped(compressor)]).toEqual([skips, 0])
+  })
+
+  test('block compressor: a small saving, or a large block: only deflate compresses it', () => {
+    const mostlyNoise = Buffer.from(NOISE).fill(0, 0, 1_000)
+    for (const block of [mostlyNoise, Buffer.alloc(100_000)]) {
+      expect(new BlockCompressor('sampled').compress(block)).toBeUndefined()
+      const stored = new BlockCompressor('deflate').compress(block)!
+      expect(inflateBlock(stored, block.length)?.equals(block)).toBe(true)
+    }
+  })
+})
