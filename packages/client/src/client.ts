@@ -1,4 +1,5 @@
 import {
+  BoundedMap,
   CassioError,
   type ClusterMap,
   type ConsistencyCode,
@@ -123,7 +124,9 @@ export class CassioClient {
   private readonly leaseCalls: ClientLeases
   /** The locks and the like that it holds, in all keyspaces. */
   private readonly held: Set<LineMembership>
-  private readonly keyspaceClients = new Map<string, KeyspaceClient>()
+  private readonly keyspaceClients = new BoundedMap<KeyspaceClient>({
+    entriesMax: KEYSPACE_CLIENTS_MAX,
+  })
   /** Locks, semaphores, leaders and other ways to coordinate programs on different machines. */
   readonly coordination: Coordination
   /** Files of any size. They are stored apart from the keys. */
@@ -735,14 +738,12 @@ export class CassioClient {
    */
   keyspace(name: string): KeyspaceClient {
     checkKeyspaceName(name)
-    const { keyspaceClients: clients } = this
-    const known = clients.get(name)
+    const known = this.keyspaceClients.get(name)
     if (known !== undefined) return known
     const isOwn = name === (this.caller.keyspaceName ?? DEFAULT_KEYSPACE)
     const inner = isOwn ? this : new CassioClient(new Sibling(this, name))
     const made = new KeyspaceClient(name, inner, inner.caller, inner.leaseCalls)
-    if (clients.size === KEYSPACE_CLIENTS_MAX) clients.delete(clients.keys().next().value!)
-    clients.set(name, made)
+    this.keyspaceClients.set(name, made)
     return made
   }
 

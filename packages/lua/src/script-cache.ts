@@ -1,4 +1,4 @@
-import { sha1Of } from '@cassiopeia/protocol'
+import { BoundedMap, sha1Of } from '@cassiopeia/protocol'
 
 const BYTES_MAX = 16 * 1024 * 1024
 /** A script takes this much memory besides its source. */
@@ -9,11 +9,15 @@ const SCRIPT_BYTES = 512
  * client sends it again.
  */
 export class ScriptCache {
-  private readonly sources = new Map<string, Buffer>()
-  private bytes = 0
+  private readonly sources: BoundedMap<Buffer>
 
   /** @param bytesMax Above this size, the oldest scripts are removed. */
-  constructor(private readonly bytesMax: number = BYTES_MAX) {}
+  constructor(bytesMax: number = BYTES_MAX) {
+    this.sources = new BoundedMap({
+      weightMax: bytesMax,
+      weigh: ({ length }) => length + SCRIPT_BYTES,
+    })
+  }
 
   get size(): number {
     return this.sources.size
@@ -27,12 +31,6 @@ export class ScriptCache {
     const copy = Buffer.allocUnsafeSlow(source.length)
     copy.set(source)
     this.sources.set(sha1, copy)
-    this.bytes += source.length + SCRIPT_BYTES
-    for (const [oldest, { length }] of this.sources) {
-      if (this.bytes <= this.bytesMax) break
-      this.sources.delete(oldest)
-      this.bytes -= length + SCRIPT_BYTES
-    }
     return sha1
   }
 
@@ -42,6 +40,5 @@ export class ScriptCache {
 
   clear(): void {
     this.sources.clear()
-    this.bytes = 0
   }
 }

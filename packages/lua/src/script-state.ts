@@ -1,4 +1,4 @@
-import { NodeRefusal, ReplyError, type RespReply } from '@cassiopeia/protocol'
+import { BoundedMap, NodeRefusal, ReplyError, type RespReply } from '@cassiopeia/protocol'
 import { LuaType } from './interpreter/lua-heap'
 import { type Library, type LuaLimits, LuaMachine } from './interpreter/lua-machine'
 import { pushReply, REPLY_NAMES, readFailure, readReply } from './interpreter/lua-values'
@@ -71,8 +71,12 @@ interface Compiled {
  */
 export class ScriptState {
   private readonly lua: LuaMachine
-  private readonly compiled = new Map<string, Compiled>()
-  private compiledBytes = 0
+  private readonly compiled = new BoundedMap<Compiled>({
+    entriesMax: COMPILED_MAX,
+    weightMax: COMPILED_BYTES_MAX,
+    weigh: ({ bytes }) => bytes,
+    onEvict: ({ reference }) => this.lua.unref(reference),
+  })
   private isRunning = false
   private readonly random = new Random48()
   private readonly cjson = new CJson()
@@ -154,22 +158,11 @@ export class ScriptState {
       }
       lua.copy(-1)
       compiled.set(sha1, { reference: lua.ref(), bytes: source.length })
-      this.compiledBytes += source.length
-      this.evictCompiled()
     }
     // An earlier run of the script may have replaced its globals.
     lua.copy(GLOBALS_PROXY)
     lua.setEnvironment()
     return undefined
-  }
-
-  private evictCompiled(): void {
-    for (const [sha1, { reference, bytes }] of this.compiled) {
-      if (this.compiled.size <= COMPILED_MAX && this.compiledBytes <= COMPILED_BYTES_MAX) return
-      this.lua.unref(reference)
-      this.compiled.delete(sha1)
-      this.compiledBytes -= bytes
-    }
   }
 
   private setGlobal(name: string, texts: readonly Buffer[]): void {

@@ -424,6 +424,7 @@ export {
 } from './cluster/replica-quorum'
 export type { ReplicaRow, RowMove } from './cluster/replica-rows'
 export * from './cluster/scheme'
+export { BoundedMap } from './common/bounded-map'
 export { writeHex, writeLatin1 } from './common/byte-text'
 export {
   copyBytes,

@@ -1,3 +1,4 @@
+import { BoundedMap } from '@cassiopeia/protocol'
 import { type Indexes, Topic } from './indexes'
 
 /** The most keys whose last read is remembered. Forgetting one only fails a `cas`. */
@@ -15,7 +16,9 @@ export interface Version {
  * index never stands for two versions of a key, so `cas` can turn it back into a stamp. Pure.
  */
 export class Versions {
-  private readonly lastRead = new Map<string, Version & { readonly index: number }>()
+  private readonly lastRead = new BoundedMap<Version & { readonly index: number }>({
+    entriesMax: KEYS_MAX,
+  })
 
   constructor(private readonly indexes: Indexes) {}
 
@@ -30,9 +33,7 @@ export class Versions {
     const ofCopy = this.indexes.of(Topic.key(key))
     const isCopied = isSame(copied, read) && ofCopy > (last?.index ?? 0)
     const index = isCopied ? ofCopy : this.indexes.next(wallMs)
-    this.lastRead.delete(key)
-    this.lastRead.set(key, { ...read, index })
-    if (this.lastRead.size > KEYS_MAX) this.lastRead.delete(this.lastRead.keys().next().value!)
+    this.lastRead.setNewest(key, { ...read, index })
     return { index, isChange: last !== undefined || !isCopied }
   }
 

@@ -1,4 +1,5 @@
 import { ConcurrencyLimit, type HostNames, type Ports, within } from '@cassiopeia/env'
+import { BoundedMap } from '@cassiopeia/protocol'
 import { answerDns, type Zone } from './resolve'
 import type { Answerer } from './serve'
 
@@ -30,7 +31,7 @@ interface Known {
 
 export class OutsideNames {
   /** Oldest first. */
-  private readonly known = new Map<string, Known>()
+  private readonly known = new BoundedMap<Known>({ entriesMax: NAMES_MAX })
   private readonly pending = new Map<string, Promise<void>>()
   private readonly limit = new ConcurrencyLimit(LOOK_UPS_AT_A_TIME)
   private waitingAnswers = 0
@@ -82,9 +83,7 @@ export class OutsideNames {
       .catch(() => last?.addresses ?? [])
       .then((addresses) => {
         pending.delete(name)
-        known.delete(name)
-        known.set(name, { addresses: [...new Set(addresses)], atMs: clock.monotonicMs() })
-        if (known.size > NAMES_MAX) known.delete(known.keys().next().value!)
+        known.setNewest(name, { addresses: [...new Set(addresses)], atMs: clock.monotonicMs() })
       })
     pending.set(name, lookUp)
     return lookUp

@@ -1,4 +1,4 @@
-import { formatDuration } from '@cassiopeia/protocol'
+import { BoundedMap, formatDuration } from '@cassiopeia/protocol'
 import { quoted } from '../catalog/records'
 import { type Data, partsOf, type Source, shrinkages } from './data'
 import { findVerdict, type Verdict } from './verdict'
@@ -107,7 +107,7 @@ export class Rollout {
   dueMs: number | undefined
   private isAccepting: boolean
   private shrunkSinceMs = new Map<Source, number>()
-  private readonly failures = new Map<string, Failure>()
+  private readonly failures = new BoundedMap<Failure>({ entriesMax: FAILURES_MAX })
 
   constructor(private readonly options: RolloutOptions) {
     this.isAccepting = options.accept
@@ -153,9 +153,7 @@ export class Rollout {
   failed(text: string, obstacle: Obstacle, nowMs: number): void {
     const before = this.failures.get(text)?.pauseMs
     const pauseMs = before === undefined ? RECHECK_MS : Math.min(before * 2, RETRY_MS_MAX)
-    this.failures.delete(text)
-    this.failures.set(text, { obstacle, pauseMs, untilMs: nowMs + pauseMs })
-    if (this.failures.size > FAILURES_MAX) this.failures.delete(this.failures.keys().next().value!)
+    this.failures.setNewest(text, { obstacle, pauseMs, untilMs: nowMs + pauseMs })
   }
 
   /** Records that a change took this long. Waiting values wait longer by as much; see `dueMs`. */

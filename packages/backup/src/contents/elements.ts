@@ -1,3 +1,4 @@
+import { BoundedMap } from '@cassiopeia/protocol'
 import type { Extent, Scratch, ScratchFile } from '../cells/scratch'
 
 /** A block ends with the element that reaches this size. A lookup reads one block. */
@@ -35,14 +36,18 @@ export class Elements {
   private pendingBytes = 0
   private bytes = 0
   private file: ScratchFile | undefined
-  /** The oldest is first. */
-  private readonly opened = new Map<Block, OpenBlock>()
-  private openedBytes = 0
+  private readonly opened: BoundedMap<OpenBlock, Block>
 
   constructor(
     private readonly scratch: Scratch,
     private readonly memoryBytes: number = MEMORY_BYTES,
-  ) {}
+  ) {
+    this.opened = new BoundedMap({
+      weightMax: memoryBytes,
+      weigh: ({ bytes }) => bytes.length,
+      keepsOne: true,
+    })
+  }
 
   /**
    * Adds an element above all earlier ones.
@@ -105,13 +110,7 @@ export class Elements {
     if (block === undefined || known !== undefined) return known
     const { place } = block
     const open = new OpenBlock(Buffer.isBuffer(place) ? place : this.file!.read(place))
-    for (const [oldest, { bytes }] of this.opened) {
-      if (this.openedBytes <= this.memoryBytes) break
-      this.opened.delete(oldest)
-      this.openedBytes -= bytes.length
-    }
     this.opened.set(block, open)
-    this.openedBytes += open.bytes.length
     return open
   }
 }

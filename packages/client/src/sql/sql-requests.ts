@@ -1,5 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import {
+  BoundedMap,
   CassioError,
   type ErrorCode,
   type PackedSql,
@@ -42,7 +43,7 @@ export class SqlRequests {
   /** Nodes that have failed since all were last tried. */
   private readonly failed = new Set<PoolNode>()
   /** The `seen` of recent writes, and the node that is known to have each. */
-  private readonly writes = new Map<string, PoolNode>()
+  private readonly writes = new BoundedMap<PoolNode>({ entriesMax: WRITES_MAX })
 
   constructor(
     readonly caller: Caller,
@@ -74,7 +75,7 @@ export class SqlRequests {
         const terms = { ...options, timeoutMs }
         const packed = await this.call<PackedSql>(node, method, params, terms, isWrite)
         const answer = unpackSql<Head & { readonly seen?: string }>(packed)
-        if (answer.head.seen) this.remember(answer.head.seen, node!)
+        if (answer.head.seen) this.writes.set(answer.head.seen, node!)
         return answer
       } catch (given) {
         const error = explainUnsupported(given, 'SQL') as CassioError
@@ -169,11 +170,6 @@ export class SqlRequests {
     const { pool } = session.dispatcher()
     const waitedMs = session.ports.clock.monotonicMs() - untilMs + this.timeoutOf(options)
     return pool.ready.length < pool.addresses.length && waitedMs < GRACE_MS
-  }
-
-  private remember(seen: string, node: PoolNode): void {
-    this.writes.set(seen, node)
-    if (this.writes.size > WRITES_MAX) this.writes.delete(this.writes.keys().next().value!)
   }
 }
 

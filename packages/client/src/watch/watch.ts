@@ -1,4 +1,5 @@
 import {
+  BoundedMap,
   type CassioError,
   CELL_STAMP_AT,
   ChangeMark,
@@ -8,7 +9,6 @@ import {
   cellSize,
   formatStamp,
   isTombstone,
-  KeyMap,
   parseWatchConsistency,
   type StampText,
   stampText,
@@ -143,7 +143,7 @@ export class Watch<T = unknown, K = string>
   private readonly encoding: 'utf8' | 'buffer'
   private readonly isStored: boolean
   private readonly aborter = new AbortController()
-  private readonly seen = new KeyMap<StampText>()
+  private readonly seen = new BoundedMap<StampText>({ entriesMax: KEYS_MAX })
   private events: ReceivedWatchEvent<T, K>[] = []
   private cursor: string | undefined
   /** The time up to which all changes are known: with the unread events, and without them. */
@@ -313,10 +313,7 @@ export class Watch<T = unknown, K = string>
     const name = cellKey(cells, at).toString('latin1')
     const stamp = stampText(cells, at + CELL_STAMP_AT)
     if (stamp <= (this.seen.get(name) ?? '')) return false
-    // The map's order is that of the latest changes, so the first key is the one to forget.
-    this.seen.delete(name)
-    this.seen.set(name, stamp)
-    if (this.seen.size > KEYS_MAX) this.seen.delete(this.seen.keys().next().value!)
+    this.seen.setNewest(name, stamp)
     return true
   }
 }

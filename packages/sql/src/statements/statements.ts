@@ -1,5 +1,6 @@
 import {
   asciiUpper,
+  BoundedMap,
   CassioError,
   formatDuration,
   type SqlAccess,
@@ -60,7 +61,10 @@ export function budgetOf(rowsMax: number, bytesMax: number): ResultBudget {
 /** Runs the statements of users on a view, within their permissions and limits. */
 export class Statements {
   private readonly authorizer: Authorizer
-  private readonly cache = new Map<string, CompiledStatement>()
+  private readonly cache = new BoundedMap<CompiledStatement>({
+    entriesMax: CACHED_MAX,
+    onEvict: ({ statement }) => statement.free(),
+  })
   private readonly hidden: HiddenNames
   /** The guard of the running call of `guarded`. */
   private guard: Guard | undefined
@@ -204,17 +208,9 @@ export class Statements {
   }
 
   private cacheOrFree(text: string, compiled: CompiledStatement): void {
-    const { cache } = this
-    if (cache.has(text)) return
-    if (text.length > CACHED_LENGTH_MAX) {
-      compiled.statement.free()
-      return
-    }
-    cache.set(text, compiled)
-    if (cache.size <= CACHED_MAX) return
-    const [oldest] = cache
-    oldest![1].statement.free()
-    cache.delete(oldest![0])
+    if (this.cache.has(text)) return
+    if (text.length > CACHED_LENGTH_MAX) compiled.statement.free()
+    else this.cache.set(text, compiled)
   }
 
   private prefixOf(table: string): string | undefined {

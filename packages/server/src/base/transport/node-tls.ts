@@ -10,6 +10,7 @@ import {
   type TlsMaterial,
 } from '@cassiopeia/env'
 import {
+  BoundedMap,
   CassioError,
   type ClusterMap,
   type Hello,
@@ -78,7 +79,7 @@ export class NodeTls {
   /** See `ReloadTerms.earlierCa`. */
   private earlierCa: TlsMaterial['ca']
   /** When clients last asked for each name of the certificate, by the wall clock. */
-  private readonly askedMs = new Map<string, number>()
+  private readonly askedMs = new BoundedMap<number>({ entriesMax: NAMES_KEPT_MAX })
   private names: readonly string[] = []
   /** When the node has made its certificate, by the wall clock. */
   private issuedMs = Number.NEGATIVE_INFINITY
@@ -209,9 +210,8 @@ export class NodeTls {
   noteHandshake({ serverName }: Channel): void {
     const { askedMs } = this
     if (serverName === undefined || !this.hasFiles) return
-    if (!askedMs.delete(serverName) && !this.chain[0]!.hasName(serverName)) return
-    askedMs.set(serverName, this.ports.clock.wallMs())
-    if (askedMs.size > NAMES_KEPT_MAX) askedMs.delete(askedMs.keys().next().value!)
+    if (!askedMs.has(serverName) && !this.chain[0]!.hasName(serverName)) return
+    askedMs.setNewest(serverName, this.ports.clock.wallMs())
   }
 
   /** Call this once a second. @param nowMs By the monotonic clock. */

@@ -1,6 +1,7 @@
 import type { Clock } from '@cassiopeia/env'
 import {
   type AuditEntry,
+  BoundedMap,
   isKeyspaceKey,
   KEYSPACE_PREFIX_BYTES,
   PrefixSet,
@@ -37,7 +38,7 @@ export interface AuditOptions {
 export class AuditLog {
   readonly prefixes: PrefixSet
   /** The latest refusals by their names, the newest last. */
-  private readonly latest = new Map<string, AuditEntry>()
+  private readonly latest = new BoundedMap<AuditEntry>({ entriesMax: REFUSALS_KEPT })
   /** The events of this window by their kind and name, each with its unwritten repetitions. */
   private readonly counted = new Map<string, Map<string, AuditEntry | undefined>>()
   private dropped = 0
@@ -95,9 +96,7 @@ export class AuditLog {
   private rememberRefusal(name: string, entry: AuditEntry): void {
     const earlier = this.latest.get(name)
     const isRepeat = earlier !== undefined && entry.atMs - earlier.atMs < WINDOW_MS
-    this.latest.delete(name)
-    this.latest.set(name, isRepeat ? mergeRepeat(earlier, entry) : entry)
-    if (this.latest.size > REFUSALS_KEPT) this.latest.delete(this.latest.keys().next().value!)
+    this.latest.setNewest(name, isRepeat ? mergeRepeat(earlier, entry) : entry)
   }
 
   private count(name: string, entry: AuditEntry): void {

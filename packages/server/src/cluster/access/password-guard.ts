@@ -1,5 +1,5 @@
 import { type Ports, sleep } from '@cassiopeia/env'
-import { type CassioError, isUserName } from '@cassiopeia/protocol'
+import { BoundedMap, type CassioError, isUserName } from '@cassiopeia/protocol'
 import { hostOf, type Origin, type Principal } from './authorization'
 import type { PasswordHasher } from './password-hasher'
 
@@ -61,9 +61,9 @@ export class PasswordGuard {
   /** By name, then by password. */
   private readonly inProgress = new Map<string, Map<string, SameAttempts>>()
   /** The hosts and connections of case 2, each with the name. */
-  private readonly proven = new Set<string>()
+  private readonly proven = new BoundedMap<true>({ entriesMax: CALLERS_MAX })
   /** The connections that were refused. */
-  private readonly refused = new Set<string>()
+  private readonly refused = new BoundedMap<true>({ entriesMax: CALLERS_MAX })
 
   constructor(
     private readonly hasher: PasswordHasher,
@@ -105,10 +105,10 @@ export class PasswordGuard {
         return undefined
       })
       if (principal !== undefined) {
-        for (const caller of callers) addBounded(this.proven, caller)
+        for (const caller of callers) this.proven.set(caller, true)
         return principal
       }
-      addBounded(this.refused, attempt.origin.remote)
+      this.refused.set(attempt.origin.remote, true)
       return await this.refuse(attempt.fail(overload), startMs)
     } finally {
       same.count -= 1
@@ -152,9 +152,4 @@ function passwordOf({ digests }: PasswordAttempt): string {
 function callersOf(attempt: PasswordAttempt): readonly string[] {
   const { origin } = attempt
   return [origin.remote, hostOf(origin)].map((caller) => `${nameOf(attempt)} ${caller}`)
-}
-
-function addBounded(set: Set<string>, entry: string): void {
-  set.add(entry)
-  if (set.size > CALLERS_MAX) set.delete(set.values().next().value!)
 }

@@ -1,5 +1,6 @@
 import type { Ports } from '@cassiopeia/env'
 import {
+  BoundedMap,
   CassioError,
   hashPasswordSync,
   PASSWORD_HASH_BYTES,
@@ -31,7 +32,7 @@ interface Line {
  * decides which logins may use `recall` and the shared work.
  */
 export class PasswordHasher {
-  private readonly known = new Map<string, Buffer>()
+  private readonly known = new BoundedMap<Buffer>({ entriesMax: KNOWN_MAX })
   private readonly pending = new Map<string, Promise<Buffer>>()
   /** The waiting hashes by host. The first host has the next turn. */
   private readonly waiting = new Map<string, Line>()
@@ -47,7 +48,6 @@ export class PasswordHasher {
 
   /** Call it for a correct password. */
   remember(digest: Buffer, salt: Buffer, hash: Buffer): void {
-    if (this.known.size >= KNOWN_MAX) this.known.delete(this.known.keys().next().value!)
     this.known.set(this.nameOf(digest, salt), hash)
   }
 

@@ -1,11 +1,11 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
 import {
+  BoundedMap,
   type ClusterMap,
   decodeClusterMap,
   decodeMapChange,
   encodeClusterMap,
   encodeMapChange,
-  invariant,
   type MapChange,
   type MapUpdate,
   pack,
@@ -29,27 +29,22 @@ export type RowHistory = (fromEpoch: number, toEpoch: number) => MapChange['rows
  */
 export class MapUpdates {
   /** By the epoch that each change was made for. */
-  private readonly changes = new Map<number, Pick<MapChange, 'rows'> & { message: Buffer }>()
-  private bytes = 0
+  private readonly changes: BoundedMap<Pick<MapChange, 'rows'> & { message: Buffer }, number>
   /** The last whole map that was sent, encoded. */
   private whole: { readonly epoch: number; readonly message: Buffer } | undefined
-  private readonly changesMax: number
 
   constructor(ports: Pick<Ports, 'tuning'> = {}) {
-    this.changesMax = tuningOf(ports).threshold('topology.kept-changes', CHANGES_MAX, 0)
+    this.changes = new BoundedMap({
+      entriesMax: tuningOf(ports).threshold('topology.kept-changes', CHANGES_MAX, 0),
+      weightMax: BYTES_MAX,
+      weigh: ({ message }) => message.length,
+    })
   }
 
   add(change: MapChange): void {
     if (this.changes.has(change.epoch)) return
     const message = pack({ change: encodeMapChange(change) } satisfies MapUpdate)
     this.changes.set(change.epoch, { message, rows: change.rows ?? [] })
-    this.bytes += message.length
-    for (const [epoch, oldest] of this.changes) {
-      if (this.changes.size <= this.changesMax && this.bytes <= BYTES_MAX) break
-      this.changes.delete(epoch)
-      this.bytes -= oldest.message.length
-    }
-    invariant((this.bytes === 0) === (this.changes.size === 0), 'the bytes of changes are counted')
   }
 
   /** The bodies of the MAP_CHANGE messages that bring a member from this epoch to the map. */

@@ -1,4 +1,4 @@
-import { invariant } from '@cassiopeia/protocol'
+import { BoundedMap } from '@cassiopeia/protocol'
 import type { RespVersion } from './protocol/reply'
 
 /** Commands that read many elements, and whose reply depends only on their words and the key. */
@@ -27,12 +27,12 @@ interface KnownReply {
  * new stamp, so the reply holds as long as that stamp is found. Pure.
  */
 export class KnownReplies {
-  /** The oldest is first. */
-  private readonly replies = new Map<string, KnownReply>()
-  private bytes = 0
+  private readonly replies: BoundedMap<KnownReply>
 
   /** @param bytesMax With 0 no reply is kept. */
-  constructor(private readonly bytesMax: number) {}
+  constructor(private readonly bytesMax: number) {
+    this.replies = new BoundedMap({ weightMax: bytesMax, weigh: ({ bytes }) => bytes })
+  }
 
   /** Whether replies to this command may be kept. */
   covers(command: string): boolean {
@@ -55,20 +55,9 @@ export class KnownReplies {
 
   /** @param encoded Its elements were read at QUORUM. It must not be changed afterwards. */
   keep(name: string, stamp: Buffer, encoded: Buffer): void {
-    this.forget(name)
+    this.replies.delete(name)
     if (name.length + encoded.length > this.bytesMax * REPLY_SHARE) return
     const bytes = name.length + Math.max(encoded.length, REPLY_BYTES_MIN) + REPLY_BYTES_MIN
     this.replies.set(name, { stamp, encoded, bytes })
-    this.bytes += bytes
-    for (const oldest of this.replies.keys()) {
-      if (this.bytes <= this.bytesMax) break
-      this.forget(oldest)
-    }
-  }
-
-  private forget(name: string): void {
-    this.bytes -= this.replies.get(name)?.bytes ?? 0
-    this.replies.delete(name)
-    invariant(this.bytes >= 0, 'the size is that of the replies')
   }
 }

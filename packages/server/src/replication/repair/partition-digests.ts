@@ -1,5 +1,5 @@
 import type { Ports } from '@cassiopeia/env'
-import { invariant } from '@cassiopeia/protocol'
+import { BoundedMap, invariant } from '@cassiopeia/protocol'
 import { type CellStore, DIGEST_BYTES, type PartitionDigest, rootOf } from '@cassiopeia/storage'
 import type { RepairCutoffs } from '../replica/repair-cutoffs'
 import { DEFAULT_LIMITS } from './repair-limits'
@@ -53,13 +53,15 @@ export class PartitionDigests {
    * Leaves of the partitions that were hashed last, because the leader asks for those that differ
    * next. The oldest come first.
    */
-  private readonly leavesOf = new Map<number, Uint8Array | undefined>()
+  private readonly leavesOf: BoundedMap<{ readonly leaves: Uint8Array | undefined }, number>
 
   constructor(
     private readonly store: Pick<CellStore, 'digest' | 'sync'>,
     private readonly cutoffs: RepairCutoffs,
     private readonly options: DigestOptions = USUAL_OPTIONS,
-  ) {}
+  ) {
+    this.leavesOf = new BoundedMap({ entriesMax: options.leavesMax })
+  }
 
   /**
    * @param partitions In rising order. @param provenMs One for each partition.
@@ -106,7 +108,8 @@ export class PartitionDigests {
     provenMs: number,
     judgedMs: number = cutoffMs,
   ): Promise<Uint8Array | undefined> {
-    if (this.leavesOf.has(partition)) return this.leavesOf.get(partition)
+    const kept = this.leavesOf.get(partition)
+    if (kept !== undefined) return kept.leaves
     const [digest] = await this.build([partition], cutoffMs, [provenMs], judgedMs)
     return digest?.leaves
   }
@@ -126,7 +129,7 @@ export class PartitionDigests {
     digests.forEach((digest, i) => {
       const { partition, leaves, dead, above, expiryMs, damaged } = digest
       invariant(partition === partitions[i], 'digests come in the order of their partitions')
-      this.keepLeaves(partition, leaves)
+      this.leavesOf.setNewest(partition, { leaves })
       if (damaged) this.kept.delete(partition)
       else {
         this.kept.set(partition, {
@@ -142,14 +145,6 @@ export class PartitionDigests {
       }
     })
     return digests
-  }
-
-  private keepLeaves(partition: number, leaves: Uint8Array | undefined): void {
-    this.leavesOf.delete(partition)
-    this.leavesOf.set(partition, leaves)
-    if (this.leavesOf.size <= this.options.leavesMax) return
-    const [oldest] = this.leavesOf.keys()
-    this.leavesOf.delete(oldest!)
   }
 
   /** Whether the root would be the same with these limits. */

@@ -1,8 +1,8 @@
 import { sleep, type Timers } from '@cassiopeia/env'
 import {
+  BoundedMap,
   invariant,
   type KeyLock,
-  KeyMap,
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
@@ -51,7 +51,7 @@ interface Noticed {
  * node does not.
  */
 export class KeyLocks {
-  private readonly noticed = new KeyMap<Noticed>()
+  private readonly noticed = new BoundedMap<Noticed>({ entriesMax: NOTICED_MAX })
   private closed = false
 
   constructor(private readonly parts: KeyLocksParts) {}
@@ -164,13 +164,7 @@ export class KeyLocks {
     const name = nameOf(key)
     const known = this.noticed.get(name)
     if (known?.transaction !== transaction) {
-      this.noticed.delete(name)
-      for (const oldest of this.noticed.keys()) {
-        if (this.noticed.size < NOTICED_MAX) break
-        this.noticed.delete(oldest)
-      }
-      this.noticed.set(name, { transaction, sinceMs: nowMs, renewals: 0, isEnding: false })
-      invariant(this.noticed.size <= NOTICED_MAX, 'the noticed locks stay within their bound')
+      this.noticed.setNewest(name, { transaction, sinceMs: nowMs, renewals: 0, isEnding: false })
       return
     }
     if (known.isEnding || nowMs - known.sinceMs < this.parts.patienceMs()) return

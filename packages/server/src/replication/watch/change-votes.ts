@@ -1,4 +1,11 @@
-import { cellKey, invariant, KeyMap, quorum, type StampText } from '@cassiopeia/protocol'
+import {
+  BoundedMap,
+  cellKey,
+  invariant,
+  KeyMap,
+  quorum,
+  type StampText,
+} from '@cassiopeia/protocol'
 import {
   type Change,
   isCounted,
@@ -51,7 +58,7 @@ export class ChangeVotes {
   private readonly waiting = new Set<KeyVersions>()
   private unsettled = new Set<KeyVersions>()
   /** Late changes of keys that are not remembered, and the replicas that have shown them. */
-  private readonly late = new KeyMap<Set<string>>()
+  private readonly late: BoundedMap<Set<string>>
   /** The time of the newest stamp that was reported for any key that is forgotten now. */
   private floorMs = 0
   private age = 0
@@ -59,7 +66,9 @@ export class ChangeVotes {
   constructor(
     private readonly journals: Journals,
     private readonly options: ChangeVotesOptions,
-  ) {}
+  ) {
+    this.late = new BoundedMap({ entriesMax: options.keysMax })
+  }
 
   /** Whether any changes wait for more replicas. */
   get isWaiting(): boolean {
@@ -152,7 +161,6 @@ export class ChangeVotes {
     const shown = this.late.get(name) ?? new Set()
     if (shown.has(replica)) return false
     this.late.set(name, shown.add(replica))
-    if (this.late.size > this.options.keysMax) this.late.delete(this.late.keys().next().value!)
     // A read may miss it until a majority has it.
     return shown.size === Math.min(factor, 2) || (mayBeFromAfar && shown.size === quorum(factor))
   }

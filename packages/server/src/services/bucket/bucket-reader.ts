@@ -16,7 +16,7 @@ import {
   OBJECT_CHUNKS,
   objectOf,
 } from '@cassiopeia/files'
-import { CassioError } from '@cassiopeia/protocol'
+import { BoundedMap, CassioError } from '@cassiopeia/protocol'
 import type { RequestBudget } from '../keys/request-budget'
 
 /** Reads in progress, including those that wait for memory: about one for each download. */
@@ -52,7 +52,7 @@ export interface BucketReaderParts {
  */
 export class BucketReader {
   /** By the id of the copy, whose content never changes. */
-  private readonly readers = new Map<string, FileReader>()
+  private readonly readers = new BoundedMap<FileReader>({ entriesMax: READERS_MAX })
   private reads = 0
 
   constructor(private readonly parts: BucketReaderParts) {}
@@ -105,9 +105,7 @@ export class BucketReader {
     const { readers } = this
     const name = copy.id.toString('hex')
     const reader = readers.get(name) ?? new FileReader(this.parts.store, file, async () => file)
-    readers.delete(name)
-    readers.set(name, reader)
-    if (readers.size > READERS_MAX) readers.delete(readers.keys().next().value!)
+    readers.setNewest(name, reader)
     let hash: Buffer | undefined
     try {
       hash = await reader.hashOf(chunk)

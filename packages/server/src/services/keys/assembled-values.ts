@@ -1,4 +1,4 @@
-import { KeyMap } from '@cassiopeia/protocol'
+import { BoundedMap } from '@cassiopeia/protocol'
 import type { FoundValue } from './key-operation'
 
 /** An entry takes this much memory besides its key and value. */
@@ -11,26 +11,26 @@ const OVERHEAD_BYTES = 300
  */
 export class AssembledValues {
   /** The least recently used entry comes first. */
-  private readonly values = new KeyMap<FoundValue>()
-  private bytes = 0
+  private readonly values: BoundedMap<FoundValue>
 
-  constructor(private readonly bytesMax: number) {}
+  constructor(private readonly bytesMax: number) {
+    this.values = new BoundedMap({ weightMax: bytesMax, weigh: sizeOf })
+  }
 
   /** @returns a copy. */
   get(key: Buffer, stamp: Buffer): FoundValue | undefined {
     const name = key.toString('latin1')
     const value = this.values.get(name)
     if (value === undefined || !value.stamp.equals(stamp)) return undefined
-    this.values.delete(name)
-    this.values.set(name, value)
+    this.values.setNewest(name, value)
     return { ...value, bytes: Buffer.from(value.bytes) }
   }
 
   /** Keeps a copy, which shares its memory with no other buffer. */
   set(key: Buffer, value: FoundValue): void {
     const name = key.toString('latin1')
-    this.delete(name)
-    if (sizeOf(name, value) > this.bytesMax) return
+    this.values.delete(name)
+    if (sizeOf(value, name) > this.bytesMax) return
     const own = Buffer.allocUnsafeSlow(value.bytes.length + value.stamp.length)
     const stampAt = value.bytes.copy(own)
     value.stamp.copy(own, stampAt)
@@ -39,21 +39,9 @@ export class AssembledValues {
       bytes: own.subarray(0, stampAt),
       stamp: own.subarray(stampAt),
     })
-    this.bytes += sizeOf(name, value)
-    for (const oldest of this.values.keys()) {
-      if (this.bytes <= this.bytesMax) return
-      this.delete(oldest)
-    }
-  }
-
-  private delete(name: string): void {
-    const value = this.values.get(name)
-    if (value === undefined) return
-    this.values.delete(name)
-    this.bytes -= sizeOf(name, value)
   }
 }
 
-function sizeOf(name: string, { bytes }: FoundValue): number {
+function sizeOf({ bytes }: FoundValue, name: string): number {
   return name.length + bytes.length + OVERHEAD_BYTES
 }

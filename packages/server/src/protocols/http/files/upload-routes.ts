@@ -6,7 +6,7 @@ import {
   readUploadId,
   type UploadRecord,
 } from '@cassiopeia/files'
-import { CassioError } from '@cassiopeia/protocol'
+import { BoundedMap, CassioError } from '@cassiopeia/protocol'
 import type { Exchange } from '../exchange/exchange'
 import { INVALID } from '../exchange/parameters'
 import { type Headers, HttpProblem } from '../exchange/problem'
@@ -305,21 +305,14 @@ const KEPT_MAX = 16
  */
 export class KeptWriters {
   /** By the upload's id in hexadecimal digits, the oldest first. */
-  private readonly kept = new Map<string, FileWriter>()
+  private readonly kept = new BoundedMap<FileWriter>({ entriesMax: KEPT_MAX })
 
   keep(writer: FileWriter): void {
-    const name = writer.id.toString('hex')
-    this.kept.delete(name)
-    this.kept.set(name, writer)
-    const [oldest] = this.kept.keys()
-    if (this.kept.size > KEPT_MAX) this.kept.delete(oldest!)
+    this.kept.setNewest(writer.id.toString('hex'), writer)
   }
 
   /** Removes and returns the writer of an upload. */
   take(id: Buffer): FileWriter | undefined {
-    const name = id.toString('hex')
-    const writer = this.kept.get(name)
-    this.kept.delete(name)
-    return writer
+    return this.kept.take(id.toString('hex'))
   }
 }

@@ -1,4 +1,4 @@
-import { CassioError, parseDuration } from '@cassiopeia/protocol'
+import { BoundedMap, CassioError, parseDuration } from '@cassiopeia/protocol'
 import type { SqlRequest } from '../../../services/sql/node-view'
 import type { SqlService } from '../../../services/sql/sql-service'
 import type { Encoded, RequestMethod, SubscribeMethod } from '../../../services/sql/thread/messages'
@@ -35,8 +35,11 @@ const WRITE_BYTES = 256 * 1024
 
 /** Passes HTTP requests to the node's view, and sends its answers. */
 export class SqlAnswers {
-  private readonly ids = new Map<string, ResumableSubscription>()
-  private idsBytes = 0
+  private readonly ids = new BoundedMap<ResumableSubscription>({
+    entriesMax: IDS_MAX,
+    weightMax: IDS_BYTES_MAX,
+    weigh: ({ tables }) => tables?.length ?? 0,
+  })
 
   constructor(
     private readonly services: HttpServices,
@@ -112,7 +115,7 @@ export class SqlAnswers {
       exchange.whenStopped(() => onEnd(endOf(exchange.stopProblem)))
       const { tables } = request.params as { readonly tables?: unknown }
       const known = { user: exchange.login.user, name: stream.name, tables: JSON.stringify(tables) }
-      if (method !== 'followTable') this.remember(id, known)
+      if (method !== 'followTable') this.ids.setNewest(id, known)
       const headers = { 'Content-Type': JSON_LINES, 'X-Accel-Buffering': 'no' }
       exchange.begin(200, { ...headers, 'Corro-Query-Id': id, 'Corro-Query-Hash': id })
       exchange.response.flushHeaders()
@@ -130,18 +133,6 @@ export class SqlAnswers {
     } finally {
       unsent.drop()
     }
-  }
-
-  private remember(id: string, known: ResumableSubscription): void {
-    const { ids } = this
-    const forget = (each: string) => {
-      this.idsBytes -= ids.get(each)?.tables?.length ?? 0
-      ids.delete(each)
-    }
-    forget(id)
-    ids.set(id, known)
-    this.idsBytes += known.tables?.length ?? 0
-    while (ids.size > IDS_MAX || this.idsBytes > IDS_BYTES_MAX) forget(ids.keys().next().value!)
   }
 
   /** Corrosion's clients parse it as a UUID. */

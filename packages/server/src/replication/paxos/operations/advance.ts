@@ -1,4 +1,5 @@
 import {
+  BoundedMap,
   CELL_STAMP_AT,
   CellFlag,
   cellExpiryMs,
@@ -167,7 +168,7 @@ export type TaskOutcome =
 
 /** A key's record lists at most this many operations, for `REMEMBERED_MS`. */
 export const REMEMBERED_MAX = 64
-/** The node that coordinates a key remembers this many of its operations (see `Histories`). */
+/** The node that coordinates a key remembers this many of its operations (see `newHistories`). */
 const HISTORY_MAX = 1_024
 const REMEMBERED_MS = 60_000
 const MS_DIGITS = 12
@@ -512,34 +513,6 @@ const OPERATIONS_MAX = 16_384
  * history comes from this node's last round on the key. With it, a client that repeats an operation
  * learns whether it was done, even if hundreds came together.
  */
-export class Histories {
-  /** Each entry is found by the key's bytes as latin1. The oldest is first. */
-  private readonly histories = new Map<string, History>()
-  private operations = 0
-
-  get size(): number {
-    return this.histories.size
-  }
-
-  get(name: string): History | undefined {
-    return this.histories.get(name)
-  }
-
-  /** @param history Undefined if the cell's record is complete. */
-  set(name: string, history: History | undefined): void {
-    this.delete(name)
-    if (history === undefined) return
-    this.histories.set(name, history)
-    this.operations += history.done.length
-    for (const oldest of this.histories.keys()) {
-      if (this.operations <= OPERATIONS_MAX) break
-      this.delete(oldest)
-    }
-  }
-
-  private delete(name: string): void {
-    this.operations -= this.histories.get(name)?.done.length ?? 0
-    this.histories.delete(name)
-    invariant(this.operations >= 0, 'the count is that of the histories')
-  }
+export function newHistories(): BoundedMap<History> {
+  return new BoundedMap({ weightMax: OPERATIONS_MAX, weigh: ({ done }) => done.length })
 }

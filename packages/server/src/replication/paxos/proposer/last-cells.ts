@@ -1,4 +1,4 @@
-import { CELL_STAMP_AT, invariant, KeyMap } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, invariant, BoundedMap } from '@cassiopeia/protocol'
 import { isLater } from '../../replica/promises'
 
 /**
@@ -25,18 +25,22 @@ const CELLS_MAX = 8_192
 
 /** The last cells of keys that this node will write again, up to `bytesMax`. */
 export class LastCells {
-  /** The oldest is first. */
-  private readonly cells = new KeyMap<LastCell>()
-  private bytes = 0
+  private readonly cells: BoundedMap<LastCell>
 
-  constructor(private readonly bytesMax: number) {}
+  constructor(private readonly bytesMax: number) {
+    this.cells = new BoundedMap({
+      entriesMax: CELLS_MAX,
+      weightMax: bytesMax,
+      weigh: ({ cell }) => cell.length,
+    })
+  }
 
   /**
    * Removes the entry, because each ballot is used once.
    * @param version The row's current version. @returns undefined if the entry has another one.
    */
   take(name: string, version: number): LastCell | undefined {
-    const last = this.remove(name)
+    const last = this.cells.take(name)
     return last?.version === version ? last : undefined
   }
 
@@ -53,20 +57,6 @@ export class LastCells {
     invariant(isLater(last.next, 0, last.cell, CELL_STAMP_AT), 'the next ballot follows the cell')
     if (last.cell.length > Math.min(CELL_BYTES_MAX, this.bytesMax)) return
     this.cells.set(name, compacted(last))
-    this.bytes += last.cell.length
-    for (const oldest of this.cells.keys()) {
-      if (this.bytes <= this.bytesMax && this.cells.size <= CELLS_MAX) break
-      this.remove(oldest)
-    }
-  }
-
-  private remove(name: string): LastCell | undefined {
-    const last = this.cells.get(name)
-    if (last === undefined) return undefined
-    this.cells.delete(name)
-    this.bytes -= last.cell.length
-    invariant(this.bytes > 0 === this.cells.size > 0, 'the bytes are those of the last cells')
-    return last
   }
 }
 

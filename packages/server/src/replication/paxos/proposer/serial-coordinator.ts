@@ -22,7 +22,7 @@ import type { Headers } from '../../headers/headers'
 import { copyOf, copyOfStamp } from '../../replica/promises'
 import { BusyKeys, showsContention } from '../common/contended-keys'
 import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
-import { type HeldLock, Histories, type Task } from '../operations/advance'
+import type { HeldLock, Task } from '../operations/advance'
 import type { Electorate } from './electorate'
 import { KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
@@ -32,6 +32,7 @@ import { late, TimedJob, Work } from './round-work'
 import type { SoleReplica } from './sole-replica'
 import { runSoleRound, type SoleRoundPorts } from './sole-round'
 import type { Turn, Turns } from './turns'
+import { newHistories } from '../operations/advance'
 
 export interface SerialCoordinatorParts {
   /**
@@ -98,7 +99,7 @@ export class SerialCoordinator {
   private readonly solePorts: SoleRoundPorts
   private readonly tuning: PaxosTuning
   private readonly lastCells: LastCells
-  private readonly histories = new Histories()
+  private readonly histories = newHistories()
   private readonly busy: BusyKeys
   private readonly queues = new KeyMap<KeyQueue>()
   /** The names of the keys on which a transaction of this node has the turn. */
@@ -346,7 +347,8 @@ export class SerialCoordinator {
     if (result.state === 'decided') {
       if (result.last !== undefined) this.lastCells.put(name, result.last)
       invariant(result.last === undefined || alone === undefined, 'a sole replica promises nothing')
-      this.histories.set(name, result.history)
+      if (result.history === undefined) this.histories.delete(name)
+      else this.histories.setNewest(name, result.history)
       const { cell, isChanged = false } = result.decided ?? {}
       if (cell !== undefined) this.parts.headers?.onDecided(key, cell, isChanged)
       if (cell !== undefined) this.parts.onDecided?.(key, cell)
