@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Timers } from './ports/timers'
+import { nextTurn } from './sleep'
 
 /** A step takes about 2 ms. */
 const STEP_BYTES = 1024 * 1024
@@ -12,7 +13,7 @@ export async function digestInSteps(
 ): Promise<Buffer> {
   const hash = createHash(algorithm)
   for (let at = 0; at < bytes.length; at += STEP_BYTES) {
-    if (at > 0) await new Promise<void>((resolve) => timers.soon(resolve))
+    if (at > 0) await nextTurn(timers)
     hash.update(bytes.subarray(at, at + STEP_BYTES))
   }
   return hash.digest()

@@ -5,6 +5,11 @@ export function sleep(timers: Pick<Timers, 'after'>, ms: number): Promise<void> 
   return new Promise((resolve) => timers.after(ms, resolve))
 }
 
+/** Resolves in the next turn of the event loop, so that other work is served in between. */
+export function nextTurn(timers: Pick<Timers, 'soon'>): Promise<void> {
+  return new Promise((resolve) => timers.soon(resolve))
+}
+
 /**
  * Waits for `work`, but for at most `ms` milliseconds. The work is not cancelled.
  * @returns its result; undefined if it takes longer.

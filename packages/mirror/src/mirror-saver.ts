@@ -1,4 +1,4 @@
-import { type Disk, type DiskFile, Sleeper, systemCode } from '@cassiopeia/env'
+import { type Disk, type DiskFile, nextTurn, Sleeper, systemCode } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { MirrorDriver } from './mirror-driver'
 import {
@@ -88,7 +88,7 @@ export class MirrorSaver {
       const { blocks, mark } = await readCopy(file, subject, this.driver.bytesMax)
       for (let block = blocks.pop(); block !== undefined; block = blocks.pop()) {
         this.driver.restore(block)
-        await new Promise<void>((resolve) => this.ports.timers.soon(resolve))
+        await nextTurn(this.ports.timers)
       }
       const hostMs = this.ports.clock.wallMs()
       // If the mark lies in the future, the clock was set back, so the copy's age is unknown.

@@ -1,6 +1,7 @@
 import type { Timer, Timers } from '../ports/timers'
 import type { JobOptions, WorkerHandle } from '../ports/workers'
 import { canceledError } from './job-errors'
+import { nextTurn } from '../sleep'
 
 /** Runs the jobs of one handle, on the event loop or on a thread. */
 export interface JobRunner {
@@ -88,6 +89,6 @@ export class JobQueue implements WorkerHandle {
     }
     await this.runner.stop()
     // Wait for the rejections of the dropped jobs.
-    await new Promise<void>((resolve) => this.timers.soon(resolve))
+    await nextTurn(this.timers)
   }
 }

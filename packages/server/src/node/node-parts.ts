@@ -35,6 +35,7 @@ import { NodeTls } from '../base/transport/node-tls'
 import { PeerCalls } from '../base/transport/peer-calls'
 import { PeerTraffic } from '../base/transport/peer-traffic'
 import { RemoteRate } from '../base/transport/remote-rate'
+import { TurnClock } from '../base/transport/turn-clock'
 import { AuditFile } from '../cluster/access/audit-file'
 import { AuditLog } from '../cluster/access/audit-log'
 import { DamageWatch } from '../cluster/members/rebalance/damaged-replicas'
@@ -90,6 +91,7 @@ export interface NodeParts {
   readonly stamper: Stamper
   readonly ports: Ports
   readonly time: LoopTime
+  readonly turnClock: TurnClock
   readonly counters: Counters
   readonly repairState: RepairState
   /** The record `keyspaces`, as the node has found it at its start. */
@@ -246,6 +248,7 @@ async function openParts(
   }
   const store = await spare.use(() => openNodeStore(settings, ports, proof, hooks))
   const time = new LoopTime(ports.clock)
+  const turnClock = new TurnClock(ports.timers, time)
   const counters = new Counters()
   const remoteRate = new RemoteRate(settings.remoteBytesPerSecondMax, ports)
   const carrier = new HintTransport(time, ports.buggify, store, remoteRate)
@@ -295,11 +298,12 @@ async function openParts(
       hints,
       counters,
       time,
+      turnClock,
       ports,
       tracing,
       totalMemoryBytes: settings.memory.totalBytes,
     })
-    const transactionPorts = { ...ports, time, stamper, tracing }
+    const transactionPorts = { ...ports, time, turnClock, stamper, tracing }
     const transactions = new TransactionCoordinator(serial, identity.nodeId, transactionPorts)
     return {
       settings,
@@ -308,6 +312,7 @@ async function openParts(
       stamper,
       ports,
       time,
+      turnClock,
       counters,
       repairState,
       blocks,

@@ -118,6 +118,7 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
   const transport = transportPorts(
     parts.ports,
     parts.time,
+    parts.turnClock,
     parts.settings.answerBytesMax,
     parts.tls,
     parts.tracing,

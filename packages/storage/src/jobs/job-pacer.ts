@@ -1,4 +1,4 @@
-import { sleep, type WorkerContext } from '@cassiopeia/env'
+import { nextTurn, sleep, type WorkerContext } from '@cassiopeia/env'
 import type { MeteredDisk } from './metered-disk'
 
 /** Cells between two calls of `pause`: some milliseconds of work. */
@@ -59,7 +59,7 @@ export class JobPacer {
     this.owedRestMs += Math.min(workedMs, WORK_MS_MAX) * (1 / this.workShare - 1)
     if (this.cells >= CELLS_PER_TURN) {
       this.cells = 0
-      await new Promise<void>((resolve) => timers.soon(resolve))
+      await nextTurn(timers)
     }
     this.throwIfCancelled()
     if (this.bytesPerSecondMax > 0) await this.waitForBudget()

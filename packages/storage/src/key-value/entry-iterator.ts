@@ -1,4 +1,4 @@
-import type { Clock, Timers } from '@cassiopeia/env'
+import { type Clock, nextTurn, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize } from '@cassiopeia/protocol'
 import type { RangePage, ShortRange } from '../engine/range/short-range'
 import type { CellStore } from '../store'
@@ -195,7 +195,7 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     const { timers } = this.ports
     if (this.work > TURN_WORK && timers !== undefined) {
       this.work = 0
-      return new Promise((resolve) => timers.soon(resolve))
+      return nextTurn(timers)
     }
     const { partition, afterKey, spare } = this
     const { lower, upper, reverse } = this.span

@@ -17,9 +17,8 @@
 import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 import type { LoopTime } from './loop-time'
+import { SLICE_MS, type TurnClock } from './turn-clock'
 
-/** Work that can be interrupted lets other clients be served after this long. */
-export const SLICE_MS = 20
 /** A turn wakes at most this many waiters, so that its cost does not grow with the queue. */
 export const WAKES_MAX = 256
 
@@ -28,12 +27,14 @@ export class TimeSlices {
   private readonly waiting: { readonly job: number; resume(): void }[] = []
   private jobs = 0
   private readonly sliceMs: number
-  /** Undefined until the first work of a turn. */
-  private beganMs: number | undefined
+  /** The turn in which the latest slice began, and the time at which that slice ends. */
+  private turn = -1
+  private endMs = 0
 
   constructor(
     private readonly timers: Timers,
     private readonly time: LoopTime,
+    private readonly clock: TurnClock,
     ports: Pick<Ports, 'tuning'> = {},
   ) {
     this.sliceMs = tuningOf(ports).threshold('transport.slice-ms', SLICE_MS, 0)
@@ -71,12 +72,11 @@ export class TimeSlices {
 
   /** Begins this turn's slice if there is none. @returns whether it has time left. */
   private enterSlice(): boolean {
-    const nowMs = this.time.refresh()
-    if (this.beganMs !== undefined) return nowMs - this.beganMs < this.sliceMs
-    this.beganMs = nowMs
-    this.timers.soon(() => {
-      this.beganMs = undefined
-    })
+    const { clock } = this
+    if (this.turn === clock.turn) return !clock.isOver(this.endMs)
+    this.turn = clock.turn
+    this.endMs = clock.endOfSlice(this.time.refresh(), this.sliceMs)
+    clock.watchTurn()
     return true
   }
 }

@@ -12,6 +12,7 @@ import type { LoopTime } from './loop-time'
 import type { NodeTls } from './node-tls'
 import { OutputBudget } from './output-budget'
 import { TimeSlices } from './time-slices'
+import type { TurnClock } from './turn-clock'
 
 /** The ports that the transport needs, and the objects that all links of a node share. */
 export interface TransportPorts {
@@ -25,6 +26,7 @@ export interface TransportPorts {
   readonly tuning?: Ports['tuning']
   readonly flusher: Flusher
   readonly outputBudget: OutputBudget
+  readonly turnClock: TurnClock
   /** For decoding the large calls of clients. */
   readonly callSlices: TimeSlices
   /** Undefined if the node has no TLS. */
@@ -37,6 +39,7 @@ export interface TransportPorts {
 export function transportPorts(
   { network, timers, random, logger, tuning }: Ports,
   time: LoopTime,
+  turnClock: TurnClock,
   answerBytesMax: number,
   tls?: NodeTls,
   tracing?: Tracing,
@@ -51,7 +54,8 @@ export function transportPorts(
     tuning,
     flusher: new Flusher(timers, { tuning }),
     outputBudget: new OutputBudget(answerBytesMax, timers),
-    callSlices: new TimeSlices(timers, time, { tuning }),
+    turnClock,
+    callSlices: new TimeSlices(timers, time, turnClock, { tuning }),
     tls,
     tracing,
   }

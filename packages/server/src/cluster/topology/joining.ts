@@ -22,6 +22,7 @@ import { OutputBudget } from '../../base/transport/output-budget'
 import { PeerCalls } from '../../base/transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
 import { TimeSlices } from '../../base/transport/time-slices'
+import { TurnClock } from '../../base/transport/turn-clock'
 import { CHANGING_FORMAT } from './map-format'
 
 const CALL_TIMEOUT_MS = 15_000
@@ -62,6 +63,7 @@ export class Joining implements PeerLinkOwner {
     this.lines = new RepeatedLines(logger, timers)
     this.rest = new Sleeper(timers)
     this.calls = new PeerCalls(timers, time)
+    const turnClock = new TurnClock(timers, time)
     const transport = {
       network,
       timers,
@@ -71,7 +73,8 @@ export class Joining implements PeerLinkOwner {
       repeatedLines: this.lines,
       flusher: new Flusher(timers),
       outputBudget: new OutputBudget(settings.answerBytesMax, timers),
-      callSlices: new TimeSlices(timers, time),
+      turnClock,
+      callSlices: new TimeSlices(timers, time, turnClock),
       tls,
     }
     const hello = () => ({ protocol: PROTOCOL_VERSION, role: 'client' }) as const

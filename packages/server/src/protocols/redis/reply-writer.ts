@@ -1,4 +1,4 @@
-import { type Connection, drainHighWaterBytes } from '@cassiopeia/env'
+import { type Connection, drainHighWaterBytes, nextTurn } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_HEADER_BYTES,
@@ -300,7 +300,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
         keyService.values.observe(value.length)
         return new Encoded(value)
       }
-      await new Promise<void>((resolve) => timers.soon(resolve))
+      await nextTurn(timers)
     }
     return undefined
   }

@@ -169,7 +169,7 @@ export class RespGateway {
     const { timers, time, flusher, random, outputBudget, repeatedLines } = node.transport
     this.timers = timers
     this.time = time
-    this.slices = new TimeSlices(timers, time, ports)
+    this.slices = new TimeSlices(timers, time, node.transport.turnClock, ports)
     this.flusher = flusher
     this.random = random
     this.outputBudget = outputBudget

@@ -218,7 +218,7 @@ export class Transaction {
       const same = names.map((name) => keys.hasVersion(name, watched.get(name.toString('latin1'))!))
       if (same.includes(false)) return undefined
       let left = session.gateway.node.settings.outputBytesMax - session.outputBytes
-      const turn = new TurnLimit(session.gateway)
+      const turn = new TurnLimit(session.gateway.node.transport)
       const runner = new CommandRunner(keys)
       const replies = operations.map((operation) => {
         turn.check()
@@ -245,7 +245,10 @@ export class Transaction {
     if (replies === undefined) return NO_ARRAY
     invariant(replies.length === this.queue.length, 'each queued command has a reply')
     if (!operations.includes(undefined)) return replies
-    const [size, turn] = [new ReplySizeLimit(session), new TurnLimit(session.gateway)]
+    const [size, turn] = [
+      new ReplySizeLimit(session),
+      new TurnLimit(session.gateway.node.transport),
+    ]
     for (const [i, queued] of this.queue.entries()) {
       if (operations[i] === undefined) replies[i] = await replyOf(session, queued, size, turn)
     }
@@ -265,7 +268,7 @@ export class Transaction {
   private async runEach(session: RespSession, watched: Watched): Promise<Reply> {
     if (await hasChanged(session, watched)) return NO_ARRAY
     const size = new ReplySizeLimit(session)
-    const turn = new TurnLimit(session.gateway)
+    const turn = new TurnLimit(session.gateway.node.transport)
     const replies: Reply[] = []
     invariant(!session.isExecuting, 'a connection has one EXEC at a time')
     session.isExecuting = true

@@ -1,28 +1,29 @@
-import type { Timers } from '@cassiopeia/env'
+import { nextTurn } from '@cassiopeia/env'
 import { CassioError, formatDuration } from '@cassiopeia/protocol'
-import type { LoopTime } from '../../base/transport/loop-time'
-import { SLICE_MS } from '../../base/transport/time-slices'
+import type { TransportPorts } from '../../base/transport/transport-ports'
 
 /** Atomic work is stopped after this long. It is the default time limit of a request. */
 const ATOMIC_MS_MAX = 5_000
 
 /** Bounds how long the commands of one transaction keep a node from serving others. */
 export class TurnLimit {
-  private beganMs: number
+  private readonly beganMs: number
+  private endMs: number
 
-  constructor(private readonly ports: { readonly time: LoopTime; readonly timers: Timers }) {
+  constructor(private readonly ports: Pick<TransportPorts, 'time' | 'timers' | 'turnClock'>) {
     this.beganMs = ports.time.refresh()
+    this.endMs = ports.turnClock.endOfSlice(this.beganMs)
   }
 
   /** Whether to call `yield` before the next command. */
   get isDue(): boolean {
-    return this.ports.time.refresh() - this.beganMs > SLICE_MS
+    return this.ports.turnClock.isOver(this.endMs)
   }
 
   /** Resolves in the next turn of the event loop. */
   async yield(): Promise<void> {
-    await new Promise<void>((resolve) => this.ports.timers.soon(resolve))
-    this.beganMs = this.ports.time.refresh()
+    await nextTurn(this.ports.timers)
+    this.endMs = this.ports.turnClock.endOfSlice(this.ports.time.refresh())
   }
 
   /**

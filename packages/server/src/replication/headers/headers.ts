@@ -1,4 +1,4 @@
-import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
+import { ConcurrencyLimit, type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CELL_HEADER_BYTES,
@@ -37,7 +37,7 @@ import { ElementWriter, type WriterLimits } from './element-writer'
 import { cellBytesOf, firstCellValue, Generation } from './generation'
 import { GenerationMemory } from './generation-memory'
 import { Header, HeaderValue, headerOf, listedBytesOf } from './header'
-import { ScanTurns, SHORT_SCAN_ELEMENTS } from './long-scans'
+import { LONG_SCANS_MAX, SHORT_SCAN_ELEMENTS } from './long-scans'
 import { LISTED_BYTES_MAX } from './open-collection'
 import { OwnCells } from './own-cells'
 
@@ -105,7 +105,7 @@ export class Headers implements SessionHost {
   onTombstones: (partition: number, count: number) => void = () => {}
   readonly timers: Timers
   readonly time: { refresh(): number }
-  readonly turns = new ScanTurns()
+  readonly scanLimit = new ConcurrencyLimit(LONG_SCANS_MAX)
   readonly shortScanElements: number
   readonly listedBytesMax: number
   readonly limits: WriterLimits

@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import { type ConcurrencyLimit, nextTurn, type Timers } from '@cassiopeia/env'
 import { CassioError, DATA_TYPE_BYTES_MAX, sha256Hex, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import { bytesOf, type Element, type ScanInput, type ScanRead, type Steps } from './collection'
 import { ElementReader } from './element-reader'
@@ -12,7 +12,7 @@ const PAUSE_ELEMENTS = 512
 /** The limit for the results that one operation keeps. Each counts by what its scan has read. */
 const RESULTS_BYTES_MAX = 4 * VALUE_BYTES_MAX
 /** A node runs this many long scans at a time. Each may collect `VALUE_BYTES_MAX`. */
-const RUNNING_MAX = 2
+export const LONG_SCANS_MAX = 2
 /**
  * If this many runs in a row have asked for other scans than the run before, the inputs depend on
  * chance or time. Scans then run immediately, however long they are.
@@ -29,27 +29,10 @@ type Outcome = { readonly bytes: number } & ({ result: unknown } | { error: unkn
 export interface ScanPorts {
   readonly timers: Timers
   readonly time: { refresh(): number }
-  readonly turns: ScanTurns
+  /** Lets long scans wait. The deadlines of the scans that run bound the wait. */
+  readonly scanLimit: ConcurrencyLimit
   /** See `SHORT_SCAN_ELEMENTS`. */
   readonly shortScanElements: number
-}
-
-/** Lets long scans wait for their turn. The deadlines of those that run bound the wait. */
-export class ScanTurns {
-  private running = 0
-  private readonly waiting: (() => void)[] = []
-
-  async run<Result>(work: () => Promise<Result>): Promise<Result> {
-    if (this.running < RUNNING_MAX) this.running += 1
-    else await new Promise<void>((resolve) => this.waiting.push(resolve))
-    try {
-      return await work()
-    } finally {
-      const next = this.waiting.shift()
-      if (next === undefined) this.running -= 1
-      else next()
-    }
-  }
 }
 
 /**
@@ -136,7 +119,7 @@ export class LongScans {
     for (const [name, steps] of [...this.wanted]) {
       const outcome =
         bytes < RESULTS_BYTES_MAX
-          ? await this.ports.turns.run(() => this.run(steps(), deadlineMs, goesOn))
+          ? await this.ports.scanLimit.run(() => this.run(steps(), deadlineMs, goesOn))
           : { bytes: 0, error: tooManyResults() }
       bytes += outcome.bytes
       this.outcomes.set(name, outcome)
@@ -170,7 +153,7 @@ export class LongScans {
       const own = source.isOwnEnough() ? source.own : undefined
       const reader = new ElementReader({ ...source, own })
       let page = readNow(step.value, reader)
-      if (!reader.hasGuessed) await new Promise<void>((resolve) => timers.soon(resolve))
+      if (!reader.hasGuessed) await nextTurn(timers)
       while (reader.hasGuessed && !(await reader.confirm(deadlineMs, goesOn))) {
         page = readNow(step.value, reader)
       }

@@ -26,6 +26,7 @@ import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
+import type { TurnClock } from '../../base/transport/turn-clock'
 import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
 import { Headers } from '../headers/headers'
 import type { Hints } from '../hints/hints'
@@ -58,6 +59,7 @@ export interface SerialServiceParts {
   readonly hints: Pick<Hints, 'keep'>
   readonly counters: { forwardedHome: number }
   readonly time: LoopTime
+  readonly turnClock: TurnClock
   readonly ports: Pick<Ports, 'timers' | 'random' | 'clock' | 'tuning'>
   readonly tracing?: Tracing | undefined
   readonly totalMemoryBytes: number
@@ -181,6 +183,7 @@ export class SerialService {
       random: ports.random,
       tuning,
       time,
+      turnClock: parts.turnClock,
       wallMs: () => ports.clock.wallMs(),
       soleReplica: (partition) => this.soleReplica(partition),
       isPromised: (key, hash, ballot) =>

@@ -1,4 +1,11 @@
-import { type Disk, type DiskFile, type Ports, type Timers, tuningOf } from '@cassiopeia/env'
+import {
+  type Disk,
+  type DiskFile,
+  nextTurn,
+  type Ports,
+  type Timers,
+  tuningOf,
+} from '@cassiopeia/env'
 import {
   CassioError,
   copyBytes,
@@ -137,7 +144,7 @@ export class PromiseLog {
     const { timers } = this
     while (this.waiting !== undefined) {
       // Waits for other promises of this turn, so that they share the write.
-      await (timers && new Promise<void>((resolve) => timers.soon(resolve)))
+      await (timers && nextTurn(timers))
       const batch = this.waiting
       this.waiting = undefined
       try {

@@ -1,7 +1,8 @@
-import { sleep, tuningOf, within } from '@cassiopeia/env'
+import { nextTurn, sleep, tuningOf, within } from '@cassiopeia/env'
 import { CassioError, invariant, KeyMap } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { Span, Tracing } from '../../base/telemetry/tracing'
+import type { TurnClock } from '../../base/transport/turn-clock'
 import type { ElementSession } from '../headers/element-session'
 import type { SerialService } from '../paxos/serial-service'
 import { forward } from './forwarding'
@@ -42,6 +43,7 @@ export type { TransactionOptions }
 
 export interface TransactionPorts extends CommitPorts {
   readonly clock: { wallMs(): number }
+  readonly turnClock: TurnClock
 }
 
 /** The progress of a batch. */
@@ -58,10 +60,6 @@ const REST_MS_MAX = 64
 const ATTEMPT_TRIPS = 8
 /** An attempt that no other node disturbs takes about this many round trips. */
 const TURN_TRIPS = 6
-/**
- * After this time no further transaction begins, because the node serves nothing else meanwhile.
- */
-const WORK_MS = 20
 /** After this time a batch is committed with the transactions that have run so far. */
 const BATCH_MS = 200
 /**
@@ -408,7 +406,7 @@ export class TransactionCoordinator {
       }
       settle(jobs, run.outcomes)
       // Without a write nothing has waited, and the rest would begin in the same turn.
-      if (isTimeUp) await new Promise<void>((resolve) => this.ports.timers.soon(resolve))
+      if (isTimeUp) await nextTurn(this.ports.timers)
       return true
     }
   }
@@ -430,7 +428,7 @@ export class TransactionCoordinator {
       const run = newRun()
       const untilMs = this.ports.time.refresh() + BATCH_MS
       while (!this.runJobs(batch, view, run) && this.ports.time.nowMs < untilMs) {
-        await new Promise<void>((resolve) => this.ports.timers.soon(resolve))
+        await nextTurn(this.ports.timers)
       }
       this.leaveRest(batch, run)
       if (this.needsOtherTurn(run)) {
@@ -457,13 +455,13 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Runs transactions one after the other for `WORK_MS`. @returns whether no further one can run
+   * Runs transactions one after the other for one slice. @returns whether no further one can run
    * now.
    */
   private runJobs(batch: Batch<Job>, view: TransactionView, run: Run): boolean {
     const { jobs } = batch
     const { outcomes, missing } = run
-    const endMs = this.ports.time.refresh() + WORK_MS
+    const endMs = this.ports.turnClock.endOfSlice(this.ports.time.refresh())
     while (outcomes.length < jobs.length) {
       const job = jobs[outcomes.length]!
       const before = view.missing.size
@@ -494,7 +492,7 @@ export class TransactionCoordinator {
       if (outcome.mustBeFirst === true && outcomes.length > 0) return true
       outcomes.push(outcome)
       if (view.elements!.hasLongScan) return true
-      if (this.ports.time.refresh() >= endMs) return outcomes.length === jobs.length
+      if (this.ports.turnClock.isOver(endMs)) return outcomes.length === jobs.length
     }
     return true
   }

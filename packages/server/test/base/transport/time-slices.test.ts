@@ -1,13 +1,17 @@
 import { Simulation } from '@cassiopeia/env'
 import { LoopTime } from '../../../src/base/transport/loop-time'
-import { SLICE_MS, TimeSlices, WAKES_MAX } from '../../../src/base/transport/time-slices'
+import { TimeSlices, WAKES_MAX } from '../../../src/base/transport/time-slices'
+import { SLICE_MS, TurnClock } from '../../../src/base/transport/turn-clock'
 
 /** Work takes no simulated time, so the slices get a clock that only work advances. */
 function start() {
   const simulation = new Simulation({ seed: 1 })
   let workedMs = 0
   const time = new LoopTime({ monotonicMs: () => workedMs, wallMs: () => 0 })
-  const slices = new TimeSlices(simulation.process('node').ports.timers, time)
+  const { timers } = simulation.process('node').ports
+  const clock = new TurnClock(timers, time)
+  const slices = new TimeSlices(timers, time, clock)
+  const otherSlices = new TimeSlices(timers, time, clock)
   const turns = new Map<number, unknown[]>()
   const work = (name: unknown, ms: number) => {
     workedMs += ms
@@ -17,7 +21,7 @@ function start() {
     await simulation.advance(1_000)
     return [...turns.values()]
   }
-  return { slices, work, workByTurn }
+  return { slices, otherSlices, clock, time, work, workByTurn }
 }
 
 test.each([
@@ -54,4 +58,29 @@ test('time slices: a running job: gives way to an older waiter only', () => {
   const [older, waiter, younger] = [slices.newJob(), slices.newJob(), slices.newJob()]
   void slices.wait(waiter)
   expect([slices.mustWait(older), slices.mustWait(younger)]).toEqual([false, true])
+})
+
+test('time slices: two queues: the later one gets a quarter of a slice in each turn', async () => {
+  const { slices, otherSlices, work, workByTurn } = start()
+  const run = async (queue: TimeSlices, name: string) => {
+    const job = queue.newJob()
+    for (let step = 0; step < 8; step += 1) {
+      if (queue.mustWait(job)) await queue.wait(job)
+      work(name, SLICE_MS / 4)
+    }
+  }
+  void slices.wait(0).then(() => run(slices, 'a'))
+  void otherSlices.wait(0).then(() => run(otherSlices, 'b'))
+  expect((await workByTurn()).map((names) => names.join('')).join(' ')).toBe('aaaab aaaab bbbb bb')
+})
+
+test('turn clock: a slice is used up: only the rest of that turn has short slices', async () => {
+  const { clock, time, work, workByTurn } = start()
+  const endMs = clock.endOfSlice(time.refresh())
+  work('round', SLICE_MS - 1)
+  expect([clock.isOver(endMs), clock.endOfSlice(0)]).toEqual([false, SLICE_MS])
+  work('round', 1)
+  expect([clock.isOver(endMs), clock.endOfSlice(0)]).toEqual([true, SLICE_MS / 4])
+  await workByTurn()
+  expect(clock.endOfSlice(0)).toBe(SLICE_MS)
 })

@@ -1,3 +1,4 @@
+import { ConcurrencyLimit } from '@cassiopeia/env'
 import {
   cellKey,
   HEADER_KIND,
@@ -13,7 +14,7 @@ import type { Collection } from '../../../src/replication/headers/collection'
 import { ElementSession, type SessionHost } from '../../../src/replication/headers/element-session'
 import { Generation } from '../../../src/replication/headers/generation'
 import { Header, headerOf } from '../../../src/replication/headers/header'
-import { ScanTurns, SHORT_SCAN_ELEMENTS } from '../../../src/replication/headers/long-scans'
+import { LONG_SCANS_MAX, SHORT_SCAN_ELEMENTS } from '../../../src/replication/headers/long-scans'
 import { LISTED_BYTES_MAX } from '../../../src/replication/headers/open-collection'
 import type { OwnCells } from '../../../src/replication/headers/own-cells'
 import { SortedNames } from '../../../src/replication/headers/sorted-names'
@@ -99,7 +100,7 @@ export class MemoryCollections {
     this.host = {
       timers: { soon: (run: () => void) => queueMicrotask(run) } as SessionHost['timers'],
       time: { refresh: () => 0 },
-      turns: new ScanTurns(),
+      scanLimit: new ConcurrencyLimit(LONG_SCANS_MAX),
       listedBytesMax: LISTED_BYTES_MAX,
       shortScanElements: options.shortScanElements ?? SHORT_SCAN_ELEMENTS,
       isProven: async () => false,

@@ -38,6 +38,7 @@ import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { MODEL_BITS, ModelStore } from '../repair/model-store'
 import { partitionOfKey } from './serial-world'
 import { acceptorOf, askOwn, type StepHandlers } from './steps/steps'
+import { TurnClock } from '../../../src/base/transport/turn-clock'
 
 const KEY = Buffer.from('visits')
 const HASH = keyHash(KEY, 0, KEY.length)
@@ -192,6 +193,7 @@ function incrementerOf(
     timers,
     random,
     time: { nowMs: 0, refresh: () => 0 },
+    turnClock: new TurnClock({} as never, { refresh: () => 0 }),
     wallMs: () => clockMs,
   })
   return async () => {

@@ -5,6 +5,7 @@ import {
   ReplicaQuorum,
   writeCell,
 } from '@cassiopeia/protocol'
+import { TurnClock } from '../../../src/base/transport/turn-clock'
 import type { Requester } from '../../../src/replication/coordinator/operation'
 import {
   type SerialWrites,
@@ -22,6 +23,7 @@ test('a plain write without a majority: an earlier attempt may have applied it',
     timers: { after: () => ({ cancel() {} }) } as never,
     random: {} as never,
     time: { nowMs: 0, refresh: () => 0 },
+    turnClock: new TurnClock({} as never, { refresh: () => 0 }),
     wallMs: () => 0,
   })
   const run: SerialService['run'] = (key, act, deadlineMs, terms: OperationOptions = {}) => {

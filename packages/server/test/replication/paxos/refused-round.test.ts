@@ -10,6 +10,7 @@ import {
   writeCell,
   writeStamp,
 } from '@cassiopeia/protocol'
+import { TurnClock } from '../../../src/base/transport/turn-clock'
 import {
   advance,
   type KeyState,
@@ -80,6 +81,7 @@ function coordinatorWith(peerOf: (replica: number) => StepHandlers): SerialCoord
     } as never,
     random: { unit: () => 0.5 } as never,
     time: { nowMs: 0, refresh: () => 0 },
+    turnClock: new TurnClock({} as never, { refresh: () => 0 }),
     wallMs: () => 2_000,
   })
 }

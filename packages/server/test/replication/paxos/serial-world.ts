@@ -28,6 +28,7 @@ import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { hashOf, MODEL_BITS, ModelStore } from '../repair/model-store'
 import { ChangingRow, type RowNode } from './changing-row'
 import { acceptorOf, askOwn } from './steps/steps'
+import { TurnClock } from '../../../src/base/transport/turn-clock'
 
 const BITS = MODEL_BITS
 const EPOCH_MS = Date.UTC(2025, 0, 1)
@@ -276,6 +277,10 @@ export class SerialWorld {
         },
         refresh: () => simulation.nowMs,
       },
+      turnClock: new TurnClock(
+        { soon: (run) => simulation.at(simulation.nowMs, run) } as Ports['timers'],
+        { refresh: () => simulation.nowMs },
+      ),
       wallMs: () => EPOCH_MS + simulation.nowMs,
     })
   }

@@ -1,4 +1,4 @@
-import { type Clock, Sleeper, sleep, type Timers } from '@cassiopeia/env'
+import { type Clock, nextTurn, Sleeper, sleep, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize, reconcile } from '@cassiopeia/protocol'
 import type { LogWriter } from '../../commit-log/writer'
 import { cellKeyHash, cellPartition } from '../../memtable/key-bytes'
@@ -140,7 +140,7 @@ export class MemtableRewriter {
         const slot = slots[i]!
         bytes += this.rewriteCell(memtable.cellOf(slot), memtable.offsetOf(slot))
       }
-      await new Promise<void>((resolve) => timers.soon(resolve))
+      await nextTurn(timers)
       while (rewrites.pending > 0 && !this.mustFlush()) {
         await sleep(timers, 1)
       }
@@ -159,7 +159,7 @@ export class MemtableRewriter {
     let bytes = 0
     for (let start = 0; start < memtable.keys; start += CELLS_PER_TURN) {
       // Start in a new turn, because the first call comes from within a write.
-      await new Promise<void>((resolve) => timers.soon(resolve))
+      await nextTurn(timers)
       if (this.mustFlush()) return undefined
       const newest = memtables.at(-1)!.memtable
       const end = Math.min(memtable.keys, start + CELLS_PER_TURN)

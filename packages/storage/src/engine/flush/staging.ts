@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import { nextTurn, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize } from '@cassiopeia/protocol'
 import type { MemtableImage } from '../../jobs/job'
 import type { MemtableWithLog } from '../memtable-with-log'
@@ -76,7 +76,6 @@ export async function stageMemtable(
   timers: Timers,
 ): Promise<MemtableImage> {
   const { arena, memtable, locations } = mem
-  const turn = () => new Promise<void>((resolve) => timers.soon(resolve))
   const { chunks: locationChunks, offsets } = locations.image()
   const chunks: Uint8Array[] = []
   let index = 0
@@ -91,18 +90,18 @@ export async function stageMemtable(
         cell < chunk.length ? cell + CELL_HEADER_BYTES + cellKeyLength(chunk, cell) : cell
       for (; at < keyEnd; at += BYTES_PER_TURN) {
         copy.set(chunk.subarray(at, Math.min(keyEnd, at + BYTES_PER_TURN)), at)
-        if (keyEnd - at > BYTES_PER_TURN) await turn()
+        if (keyEnd - at > BYTES_PER_TURN) await nextTurn(timers)
       }
       at = cell < chunk.length ? cell + cellSize(chunk, cell) : cell
       if (cell < chunk.length) index += 1
     }
-    await turn()
+    await nextTurn(timers)
     chunks.push(copy)
   }
   const slotPages: Uint32Array[] = []
   for (const [i, page] of memtable.pages.slots.entries()) {
     slotPages.push(stageWords(page, staging))
-    if ((i + 1) % PAGES_PER_TURN === 0) await turn()
+    if ((i + 1) % PAGES_PER_TURN === 0) await nextTurn(timers)
   }
   const partitionHeads = stageWords(memtable.pages.heads, staging)
   return { keys: memtable.keys, chunks, slotPages, partitionHeads }

@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import { nextTurn, type Timers } from '@cassiopeia/env'
 import {
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
@@ -52,6 +52,6 @@ export async function warmCache(parts: WarmCacheParts): Promise<void> {
       cells.keep(hash, cell, at)
       bytes += cellSize(cell, at)
     }
-    if (slot % CELLS_PER_TURN === 0) await new Promise<void>((resolve) => timers.soon(resolve))
+    if (slot % CELLS_PER_TURN === 0) await nextTurn(timers)
   }
 }

@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import { nextTurn, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf } from '@cassiopeia/protocol'
 import type { Memtable } from '../../memtable/memtable'
 import { NO_ENTRY, type SlotTree } from '../../memtable/slot-tree'
@@ -67,7 +67,7 @@ export class MemtableCursor implements SkippingCursor {
   async load(): Promise<void> {
     do {
       const order = this.orders.get(this.goal)
-      if (order === undefined || this.visited > TURN_SLOTS) await this.nextTurn()
+      if (order === undefined || this.visited > TURN_SLOTS) await nextTurn(this.timers)
       else await this.sort(order)
       this.visited = 0
     } while (!this.enter())
@@ -84,14 +84,10 @@ export class MemtableCursor implements SkippingCursor {
     const newest = this.memtable.firstLink(this.goal)
     // Another scan may be sorting already, but only the slots that existed when it began.
     while (order.seen < newest) {
-      await this.nextTurn()
+      await nextTurn(this.timers)
       order.sort(SORTED_PER_STEP)
     }
     this.sorted = order
-  }
-
-  private nextTurn(): Promise<void> {
-    return new Promise((resolve) => this.timers.soon(resolve))
   }
 
   /**

@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import { nextTurn, type Timers } from '@cassiopeia/env'
 
 /** The work of one turn of the event loop, in cells visited: one or two milliseconds. */
 const TURN_WORK = 2_000
@@ -25,7 +25,7 @@ export class TimeSlice {
 
   async next(): Promise<void> {
     this.work = 0
-    await new Promise<void>((resolve) => this.timers.soon(resolve))
+    await nextTurn(this.timers)
     this.check()
   }
 }

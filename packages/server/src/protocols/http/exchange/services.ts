@@ -45,13 +45,13 @@ export class HttpServices {
   private readonly slices: TimeSlices
 
   constructor(readonly node: NodeContext) {
-    const { timers, time } = node.transport
+    const { timers, time, turnClock } = node.transport
     // Bodies cannot count against the key service's budget for changes. A body holds its memory for
     // as long as its client takes to send it, so a few slow uploads would stop all writes of the
     // node, also those by Redis. The waits for both budgets come out of the request's one timeout.
     const { httpBodies } = node.settings.memory.limits
     this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
-    this.slices = new TimeSlices(timers, time, node.transport)
+    this.slices = new TimeSlices(timers, time, turnClock, node.transport)
   }
 
   deadlineMs(timeoutMs: number | undefined): number {

@@ -79,7 +79,7 @@ async function execute(
   const program = (keys: TransactionKeys): ForwardedAnswer => {
     reserve(0)
     if (watched.some(([key, before]) => !keys.hasVersion(key, before))) return NOTHING_DONE
-    const turn = new TurnLimit(gateway)
+    const turn = new TurnLimit(gateway.node.transport)
     const runner = new CommandRunner(keys)
     let replyBytes = 0
     const replies = parts.map(({ operation }) => {

@@ -1,3 +1,4 @@
+import { nextTurn } from '@cassiopeia/env'
 import { isLocalLevel, KeyMap } from '@cassiopeia/protocol'
 import { argument, many, optional } from '../arguments/command-arguments'
 import { Glob } from '../arguments/glob'
@@ -182,7 +183,7 @@ async function inTurns(
   for (let at = 0; at < names.length && !session.closed; at += NAMES_PER_TURN) {
     const some = new MultipleReplies(names.slice(at, at + NAMES_PER_TURN).map(end))
     replies.push(new Encoded(encodeReply(some, session.version)))
-    await new Promise<void>((resolve) => session.gateway.timers.soon(resolve))
+    await nextTurn(session.gateway.timers)
   }
   return new MultipleReplies(replies)
 }

@@ -1,6 +1,7 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
 import { usesShortcut } from '../../../base/common/shortcuts'
 import { REMEMBERED_MAX } from '../operations/advance'
+import { SLICE_MS } from '../../../base/transport/turn-clock'
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -75,7 +76,7 @@ export function paxosTuning(ports: Pick<Ports, 'tuning'>, totalBytes = Infinity)
     remembersIdleKeys: usesShortcut(ports, 'paxos.idle-keys'),
     hasLeaders: usesShortcut(ports, 'paxos.leaders'),
     roundOperations: tuning.threshold('paxos.round-operations', REMEMBERED_MAX, 1),
-    roundWorkMs: tuning.threshold('paxos.round-work-ms', 20, 0),
+    roundWorkMs: tuning.threshold('paxos.round-work-ms', SLICE_MS, 0),
     patienceMs: tuning.threshold('paxos.patience-ms', 10, 0),
     promiseAgeMs: tuning.threshold('paxos.promise-age-ms', 10_000, 200),
   }

@@ -6,6 +6,7 @@ import type { PaxosTuning } from '../common/paxos-tuning'
 import { type History, REMEMBERED_MAX, type Task, type TaskOutcome } from '../operations/advance'
 import { type Job, type KeyQueue, mayBeDone } from './key-queue'
 import type { RoundWork } from './round'
+import type { TurnClock } from '../../../base/transport/turn-clock'
 
 /** A round takes no further operation once those before have read or listed this many bytes. */
 const ELEMENT_BYTES_MAX = 1024 * 1024
@@ -67,6 +68,7 @@ export class Work implements RoundWork {
     /** See `KeyQueue.takeBefore`. */
     private readonly earlier: Moment | undefined,
     private readonly time: { refresh(): number },
+    private readonly turnClock: TurnClock,
     readonly history: History | undefined,
     private readonly isBusy: boolean,
     private readonly tuning: PaxosTuning,
@@ -91,7 +93,7 @@ export class Work implements RoundWork {
   readonly tasks = (): readonly Task[] => {
     const nowMs = this.time.refresh()
     invariant(this.endMs === Number.POSITIVE_INFINITY, 'a round takes its operations once')
-    this.endMs = nowMs + this.tuning.roundWorkMs
+    this.endMs = this.turnClock.endOfSlice(nowMs, this.tuning.roundWorkMs)
     // After a pause of this process, callers may have given up and asked another node.
     this.queue.rejectLate(nowMs, late)
     this.taken = this.queue.takeBefore(this.moment, this.tuning.roundOperations, this.earlier)
@@ -137,7 +139,7 @@ export class Work implements RoundWork {
     const { elements } = this
     if (elements?.hasLongScan === true) return false
     const bytes = elements === undefined ? 0 : elements.readBytes + elements.listedBytes
-    return bytes < ELEMENT_BYTES_MAX && this.time.refresh() < this.endMs
+    return bytes < ELEMENT_BYTES_MAX && !this.turnClock.isOver(this.endMs)
   }
 
   readonly confirm = async (): Promise<boolean> => {
@@ -149,7 +151,7 @@ export class Work implements RoundWork {
 
   readonly rewind = (): void => {
     const nowMs = this.time.refresh()
-    this.endMs = nowMs + this.tuning.roundWorkMs
+    this.endMs = this.turnClock.endOfSlice(nowMs, this.tuning.roundWorkMs)
     this.elements?.rewind()
     // No replica has been asked to take their results.
     for (const job of this.begun) job.mayBeDone = false

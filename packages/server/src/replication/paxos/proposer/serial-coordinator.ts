@@ -33,6 +33,7 @@ import type { SoleReplica } from './sole-replica'
 import { runSoleRound, type SoleRoundPorts } from './sole-round'
 import type { Turn, Turns } from './turns'
 import { newHistories } from '../operations/advance'
+import type { TurnClock } from '../../../base/transport/turn-clock'
 
 export interface SerialCoordinatorParts {
   /**
@@ -48,6 +49,7 @@ export interface SerialCoordinatorParts {
   readonly timers: Timers
   readonly random: Random
   readonly time: { readonly nowMs: number; refresh(): number }
+  readonly turnClock: TurnClock
   readonly wallMs: () => number
   readonly tuning?: PaxosTuning
   /** Returns this node's replica if the partition has no other one. */
@@ -331,7 +333,19 @@ export class SerialCoordinator {
     const moment = momentOf(stampText(ballot, 0))
     const elements = this.parts.headers?.begin('change', queue.refusedElements)
     queue.refusedElements = undefined
-    const work = new Work(queue, moment, earlier, time, history, isBusy, this.tuning, elements)
+    const { tuning } = this
+    const { turnClock } = this.parts
+    const work = new Work(
+      queue,
+      moment,
+      earlier,
+      time,
+      turnClock,
+      history,
+      isBusy,
+      tuning,
+      elements,
+    )
     const ports = this.roundPorts
     const alone =
       last === undefined && this.solePorts.soleReplica(partition) !== undefined
