@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
+import { ipBytes } from '@cassiopeia/protocol'
 import { seededRandom } from '../../../test/integration/world'
 import { Catalog, readDefinition } from '../src'
-import { ipBytes } from '../src/catalog/records'
 import { Indexes } from '../src/copies/indexes'
 
 const WEB = { id: 'a', name: 'web', host: 'h1', address: '10.0.0.1', port: 80, status: 'passing' }

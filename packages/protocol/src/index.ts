@@ -25,7 +25,7 @@ export type {
   Whoami,
 } from './access/access-calls'
 export { EDIT_ID_BYTES, type EditId, grantRule } from './access/access-calls'
-export { isInCidr, parseCidr } from './access/cidr'
+export { ipBytes, isInCidr, parseCidr } from './access/cidr'
 export {
   CATEGORIES,
   type Category,
@@ -425,6 +425,7 @@ export {
 export type { ReplicaRow, RowMove } from './cluster/replica-rows'
 export * from './cluster/scheme'
 export { BoundedMap } from './common/bounded-map'
+export { formatBytes, UNIT_BYTES } from './common/byte-size'
 export { writeHex, writeLatin1 } from './common/byte-text'
 export {
   copyBytes,
@@ -446,6 +447,7 @@ export {
   type ErrorDetails,
   errorFromWire,
   errorToWire,
+  invalid,
   isErrorCode,
   type NodeCause,
   type SqlConstraint,

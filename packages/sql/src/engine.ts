@@ -3,6 +3,7 @@ import {
   asciiUpper,
   CassioError,
   cellKey,
+  invalid,
   type SqlAccess,
   type SqlEvent,
   type SqlQueryAnswer,
@@ -20,7 +21,6 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { mayReadSchema, mayReadTable, requireAccess } from './access'
-import { invalid } from './errors'
 import type { SqlSubscription } from './live/listeners'
 import { SQL_DEFAULTS, type SqlLimits, type SqlOptions } from './options'
 import type { SqlPorts, SqlStore } from './ports'

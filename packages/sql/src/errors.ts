@@ -1,8 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
-
-export function invalid(message: string, advice?: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message, advice === undefined ? {} : { advice })
-}
+import { CassioError, formatBytes } from '@cassiopeia/protocol'
 
 /** The error for something that exceeds a limit of size. */
 export function refused(message: string, advice: string): CassioError {
@@ -16,6 +12,7 @@ export function asCassioError(error: unknown): CassioError {
 
 /** A size for messages about limits: whole KiB, rounded up, or MiB however large it is. */
 export function formatKibOrMib(bytes: number): string {
-  if (bytes < 1024 * 1024) return `${Math.ceil(bytes / 1024)} KiB`
-  return `${Math.round((bytes / 1024 / 1024) * 10) / 10} MiB`
+  return formatBytes(bytes, ['KiB', 'MiB'], (count, unit) =>
+    unit === 'KiB' ? Math.ceil(count) : Math.round(count * 10) / 10,
+  )
 }

@@ -1,4 +1,4 @@
-import { CassioError, isObject } from '@cassiopeia/protocol'
+import { CassioError, ipBytes, isObject } from '@cassiopeia/protocol'
 
 /**
  * The records of services and hosts, and their keys. Pure.
@@ -52,7 +52,6 @@ const SERVICE_NAME = new RegExp(`^(?=.{1,128}$)${LABEL}(?:\\.${LABEL})*$`)
 const HOST_NAME = /^(?=.{1,128}$)[A-Za-z0-9][\w-]{0,62}(?:\.[A-Za-z0-9][\w-]{0,62})*$/
 const ID = /^[A-Za-z0-9][\w.:-]{0,127}$/
 const FIELD_NAME = /^[A-Za-z0-9][\w.-]{0,127}$/
-const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/
 /** Control characters, line and paragraph separators, and halves of surrogate pairs. */
 const NOT_TEXT = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}]/u
 
@@ -87,22 +86,6 @@ export function isServiceName(name: unknown): name is string {
 
 export function isHostName(name: unknown): name is string {
   return matches(HOST_NAME, name)
-}
-
-/** @returns the 4 or 16 bytes of an IP address; undefined for any other text. */
-export function ipBytes(address: string): number[] | undefined {
-  if (IPV4.test(address)) return address.split('.').map(Number)
-  const halves = address.split('::').map((half) => (half === '' ? [] : half.split(':')))
-  if (halves.length > 2) return undefined
-  const last = halves.at(-1)!
-  const tail = IPV4.test(last.at(-1) ?? '') ? last.pop()!.split('.').map(Number) : []
-  if (!halves.flat().every((group) => /^[0-9a-f]{1,4}$/i.test(group))) return undefined
-  const [left = [], right = []] = halves.map((groups) =>
-    groups.map((group) => Number.parseInt(group, 16)).flatMap((word) => [word >> 8, word & 255]),
-  )
-  const missing = 16 - left.length - right.length - tail.length
-  if (halves.length === 1 ? missing !== 0 : missing < 2) return undefined
-  return [...left, ...new Array<number>(missing).fill(0), ...right, ...tail]
 }
 
 function isAddress(address: unknown): boolean {

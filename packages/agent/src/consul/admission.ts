@@ -1,5 +1,5 @@
-import { isLoopbackHost } from '@cassiopeia/protocol'
-import { ipBytes, isHostName } from '../catalog/records'
+import { ipBytes, isInCidr, isLoopbackHost, parseCidr } from '@cassiopeia/protocol'
+import { isHostName } from '../catalog/records'
 import type { Check } from '../checks/check'
 import {
   HttpError,
@@ -83,23 +83,14 @@ export function refuseFarChecks(
 
 /** Whether a text may stand in the setting `check-host`. */
 export function isHostPattern(pattern: string): boolean {
-  return networkOf(pattern) !== undefined || isHostName(pattern)
+  return parseCidr(pattern) !== undefined || isHostName(pattern)
 }
 
 function covers(pattern: string, host: string): boolean {
-  const [network, bytes] = [networkOf(pattern), ipBytes(host)]
+  const network = parseCidr(pattern)
   if (network === undefined) return pattern.toLowerCase() === host.toLowerCase()
-  if (bytes?.length !== network.bytes.length) return false
-  return bytes.every((byte, i) => {
-    const freeBits = Math.min(8, Math.max(0, 8 * (i + 1) - network.bits))
-    return byte >> freeBits === network.bytes[i]! >> freeBits
-  })
-}
-
-function networkOf(pattern: string): { bytes: number[]; bits: number } | undefined {
-  const [, address = '', length] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(pattern) ?? []
-  const bytes = ipBytes(address)
-  if (bytes === undefined) return undefined
-  const bits = length === undefined ? 8 * bytes.length : Number(length)
-  return bits <= 8 * bytes.length ? { bytes, bits } : undefined
+  // A network of one family allows no host of the other, not even in the form ::ffff:a.b.c.d.
+  return (
+    ipBytes(host)?.length === ipBytes(pattern.split('/')[0]!)!.length && isInCidr(host, network)
+  )
 }

@@ -1,6 +1,7 @@
 import type { Random } from '@cassiopeia/env'
+import { ipBytes } from '@cassiopeia/protocol'
 import type { Catalog } from '../catalog/catalog'
-import { ipBytes, weightOf } from '../catalog/records'
+import { weightOf } from '../catalog/records'
 import {
   type AnswerRecord,
   parseQuery,

@@ -1,6 +1,6 @@
-import type { AccessAnswer } from '@cassiopeia/protocol'
+import { type AccessAnswer, invalid } from '@cassiopeia/protocol'
 import { renderValue } from '../output/value'
-import { invalid, type VerbCall, type VerbOutcome } from '../verbs/verb'
+import type { VerbCall, VerbOutcome } from '../verbs/verb'
 
 /** Helpers for the verbs that change users, tokens and the TLS mode. */
 

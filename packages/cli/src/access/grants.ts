@@ -2,13 +2,14 @@ import {
   DEFAULT_KEYSPACE,
   GRANT_KINDS,
   type Grant,
+  invalid,
   isKeyGrant,
   isPrivilege,
   type UserInfo,
 } from '@cassiopeia/protocol'
 import { renderGrant, renderGrants, renderWhoami, userToJson, whoamiToJson } from '../output/access'
 import { renderValue } from '../output/value'
-import { invalid, type VerbCall, type VerbOutcome } from '../verbs/verb'
+import type { VerbCall, VerbOutcome } from '../verbs/verb'
 import { reportChange } from './changes'
 
 export async function showWhoami({ connect, request, print }: VerbCall): Promise<VerbOutcome> {

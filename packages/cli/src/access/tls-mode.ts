@@ -1,7 +1,7 @@
-import type { NodeStatus } from '@cassiopeia/protocol'
+import { invalid, type NodeStatus } from '@cassiopeia/protocol'
 import { askStatus } from '../members/ask-status'
 import { describeUnready, renderTls, tlsOfMembers } from '../output/tls'
-import { invalid, type VerbCall, type VerbOutcome } from '../verbs/verb'
+import type { VerbCall, VerbOutcome } from '../verbs/verb'
 import { allowOptions, parseAction, reportChange } from './changes'
 
 /** `tls [require|optional]`. */

@@ -1,8 +1,8 @@
 import { inspectToken, narrowToken, type TokenLimits } from '@cassiopeia/client'
-import { formatDuration, isTokenId, ROOT_USER } from '@cassiopeia/protocol'
+import { formatDuration, invalid, isTokenId, ROOT_USER } from '@cassiopeia/protocol'
 import { secretOf } from '../commands/secret'
 import { renderToken, tokenToJson } from '../output/access'
-import { invalid, type VerbCall, type VerbOutcome } from '../verbs/verb'
+import type { VerbCall, VerbOutcome } from '../verbs/verb'
 import { allowOptions, parseAction, reportChange } from './changes'
 
 const LIFE_MS_DEFAULT = 30 * 86_400_000

@@ -1,8 +1,8 @@
-import { type CassioError, USER_LIMIT_MAX, type UserLimits } from '@cassiopeia/protocol'
+import { type CassioError, invalid, USER_LIMIT_MAX, type UserLimits } from '@cassiopeia/protocol'
 import { secretOf } from '../commands/secret'
 import { renderLimits, renderRefusals, renderUsers, userToJson } from '../output/access'
 import { renderValue } from '../output/value'
-import { invalid, type VerbCall, type VerbOutcome } from '../verbs/verb'
+import type { VerbCall, VerbOutcome } from '../verbs/verb'
 import { allowOptions, parseAction, reportChange } from './changes'
 
 const LIMIT_OPTIONS = Object.freeze({

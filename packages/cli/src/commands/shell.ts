@@ -1,5 +1,5 @@
 import { open, readFile } from 'node:fs/promises'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, invalid } from '@cassiopeia/protocol'
 import { renderError } from '../output/error'
 import { askHiddenOnTerminal } from '../process/ask-on-terminal'
 import { ExitCode } from '../process/exit-codes'
@@ -10,7 +10,6 @@ import { Notices } from '../shell/notices'
 import { Repl } from '../shell/repl'
 import { runScript } from '../shell/script'
 import { Session } from '../shell/session'
-import { invalid } from '../verbs/verb'
 import { type ConnectFlags, type ConnectSettings, findConnection, openClient } from './connect'
 
 const SIGPIPE = 13

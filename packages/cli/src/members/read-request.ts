@@ -1,6 +1,11 @@
-import { type ClusterMember, type MembersRequest, parseFactors } from '@cassiopeia/protocol'
+import {
+  type ClusterMember,
+  invalid,
+  type MembersRequest,
+  parseFactors,
+} from '@cassiopeia/protocol'
 import { splitList } from '../commands/node-flags'
-import { invalid, type VerbInput } from '../verbs/verb'
+import type { VerbInput } from '../verbs/verb'
 
 /**
  * The largest replication factor or weight that a cluster map can hold. The nodes check whether a

@@ -1,9 +1,8 @@
-import type { CassioError } from '@cassiopeia/protocol'
+import { type CassioError, invalid } from '@cassiopeia/protocol'
 import { type Command, CommanderError } from 'commander'
 import { errorToJson, renderError } from '../output/error'
 import { ExitCode } from '../process/exit-codes'
 import { flushed, type Io, outputFailure, processIo, say } from '../process/io'
-import { invalid } from '../verbs/verb'
 import type { Finish } from './begin-program'
 
 /** A set of commands, such as those of `cassio` or of the node alone. */

@@ -1,6 +1,5 @@
-import { nearest } from '@cassiopeia/protocol'
+import { invalid, nearest } from '@cassiopeia/protocol'
 import {
-  invalid,
   type OptionValue,
   optionsOf,
   type SwitchPositions,

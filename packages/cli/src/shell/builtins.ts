@@ -2,6 +2,7 @@ import {
   CONSISTENCY_LEVELS,
   type ConsistencyLevel,
   DEFAULT_KEYSPACE,
+  invalid,
   type Keyspace,
   nearest,
   parseConsistencyLevel,
@@ -10,7 +11,6 @@ import { type HelpEntry, renderHelp, renderVerbHelp } from '../output/help'
 import type { Style } from '../output/style'
 import { renderText } from '../output/value'
 import { findVerb, VERBS } from '../verbs'
-import { invalid } from '../verbs/verb'
 import { foreignWord } from './foreign-words'
 
 /** The part of a session that built-in words read and change. */

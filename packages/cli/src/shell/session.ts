@@ -1,4 +1,9 @@
-import { type ConsistencyLevel, DEFAULT_KEYSPACE, type Keyspace } from '@cassiopeia/protocol'
+import {
+  type ConsistencyLevel,
+  DEFAULT_KEYSPACE,
+  invalid,
+  type Keyspace,
+} from '@cassiopeia/protocol'
 import { errorToJson, renderError } from '../output/error'
 import type { Style } from '../output/style'
 import { formatDuration } from '../output/units'
@@ -8,7 +13,7 @@ import { findVerb } from '../verbs'
 import type { VerbClient } from '../verbs/client'
 import { knownKeyspaces } from '../verbs/in-keyspace'
 import { type Ask, runVerb, type VerbHost } from '../verbs/run'
-import { invalid, type VerbInput } from '../verbs/verb'
+import type { VerbInput } from '../verbs/verb'
 import { isOption, parseArguments } from './arguments'
 import { BUILTINS, type Builtin, unknownVerb } from './builtins'
 import { ShellSyntaxError, splitWords, type Word } from './parse'

@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises'
 import { processClock } from '@cassiopeia/env'
-import { CassioError, errorToWire } from '@cassiopeia/protocol'
+import { CassioError, errorToWire, invalid } from '@cassiopeia/protocol'
 import {
   CheckpointFile,
   InputWarnings,
@@ -14,7 +14,7 @@ import { formatDuration } from '../output/units'
 import { renderMessage } from '../output/value'
 import { interrupted } from '../verbs/transfer/progress'
 import { columnsOf, separatorOf } from '../verbs/transfer/table-flags'
-import { invalid, type VerbCall } from '../verbs/verb'
+import type { VerbCall } from '../verbs/verb'
 import { tableLines } from './render-rows'
 
 /** Carries out `cassio sql --import FILE`. @param timeoutMs The time for each write. */

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import { type ConsistencyLevel, DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
+import { type ConsistencyLevel, DEFAULT_KEYSPACE, invalid } from '@cassiopeia/protocol'
 import { toCassioError } from '../output/error'
 import type { Style } from '../output/style'
 import { renderJson } from '../output/value'
@@ -8,7 +8,7 @@ import { runProgram } from '../process/run-program'
 import { abortable } from '../process/signals'
 import type { RequestOptions, VerbClient } from './client'
 import { clientInKeyspace, knownKeyspaces } from './in-keyspace'
-import { invalid, type VerbCall, type VerbInput, type VerbOutcome } from './verb'
+import type { VerbCall, VerbInput, VerbOutcome } from './verb'
 
 /**
  * Asks the user a question, until `signal` is aborted. The end of the input counts as an empty

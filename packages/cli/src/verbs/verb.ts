@@ -1,8 +1,8 @@
 import type { Readable } from 'node:stream'
 import {
-  CassioError,
   CONSISTENCY_LEVELS,
   type ConsistencyLevel,
+  invalid,
   parseConsistencyLevel,
 } from '@cassiopeia/protocol'
 import type { Style } from '../output/style'
@@ -291,9 +291,4 @@ function adviceOnSurplus(surplus: readonly TextOrBytes[]): string {
     return 'To set an expiry, use --ttl, as in --ttl 60s.'
   if (words.some((word) => word.startsWith('#'))) return 'A comment must be on a line of its own.'
   return 'Put quotes around words with spaces.'
-}
-
-/** @param advice What to do, unless the message says so. */
-export function invalid(message: string, advice?: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message, advice === undefined ? {} : { advice })
 }

@@ -1,7 +1,7 @@
 import type { Timer, Timers } from '../ports/timers'
 import type { JobOptions, WorkerHandle } from '../ports/workers'
-import { canceledError } from './job-errors'
 import { nextTurn } from '../sleep'
+import { canceledError } from './job-errors'
 
 /** Runs the jobs of one handle, on the event loop or on a thread. */
 export interface JobRunner {

@@ -4,7 +4,7 @@ export interface Cidr {
   readonly bits: number
 }
 
-const IPV4 = /^(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})$/
+const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/
 
 /** Reads `10.0.0.0/8`, `fd00::/8` or one address. @returns undefined for anything else. */
 export function parseCidr(text: string): Cidr | undefined {
@@ -23,18 +23,24 @@ export function isInCidr(host: string, { address, bits }: Cidr): boolean {
   return given !== undefined && given >> shift === address >> shift
 }
 
+/** @returns the 4 or 16 bytes of an IP address; undefined for any other text. */
+export function ipBytes(address: string): number[] | undefined {
+  if (IPV4.test(address)) return address.split('.').map(Number)
+  const halves = address.split('::').map((half) => (half === '' ? [] : half.split(':')))
+  if (halves.length > 2) return undefined
+  const last = halves.at(-1)!
+  const tail = IPV4.test(last.at(-1) ?? '') ? last.pop()!.split('.').map(Number) : []
+  if (!halves.flat().every((group) => /^[0-9a-f]{1,4}$/i.test(group))) return undefined
+  const [left = [], right = []] = halves.map((groups) =>
+    groups.map((group) => Number.parseInt(group, 16)).flatMap((word) => [word >> 8, word & 255]),
+  )
+  const missing = 16 - left.length - right.length - tail.length
+  if (halves.length === 1 ? missing !== 0 : missing < 2) return undefined
+  return [...left, ...new Array<number>(missing).fill(0), ...right, ...tail]
+}
+
 function parseIp(text: string): bigint | undefined {
-  const full = IPV4.test(text) ? `::ffff:${text}` : text
-  const tailAt = full.lastIndexOf(':') + 1
-  const octets = IPV4.exec(full.slice(tailAt))?.slice(1).map(Number)
-  if (octets?.some((octet) => octet > 255)) return undefined
-  const tail = octets && Buffer.from(octets).toString('hex').replace(/^..../, '$&:')
-  const halves = (tail === undefined ? full : full.slice(0, tailAt) + tail).split('::')
-  const [before = [], after = []] = halves.map((half) => (half === '' ? [] : half.split(':')))
-  const missing = 8 - before.length - after.length
-  const isComplete = halves.length === 1 ? missing === 0 : halves.length === 2 && missing >= 1
-  if (!isComplete) return undefined
-  const groups = [...before, ...new Array<string>(missing).fill('0'), ...after]
-  if (!groups.every((group) => /^[0-9a-f]{1,4}$/i.test(group))) return undefined
-  return BigInt(`0x${groups.map((group) => group.padStart(4, '0')).join('')}`)
+  const bytes = ipBytes(text)
+  if (bytes === undefined) return undefined
+  return BigInt(`0x${bytes.length === 4 ? 'ffff' : ''}${Buffer.from(bytes).toString('hex')}`)
 }

@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { CassioError } from '../common/errors'
+import { type CassioError, invalid } from '../common/errors'
 import { parseCidr } from './cidr'
 import { isUserName } from './cluster-access'
 import { expiryOfTokenId, isTokenId } from './token-id'
@@ -209,8 +209,4 @@ function tokenText(links: readonly Buffer[], proof: Buffer): string {
 
 function damaged(): CassioError {
   return invalid('the token is damaged or cut off')
-}
-
-function invalid(message: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message)
 }

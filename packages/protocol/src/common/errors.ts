@@ -165,6 +165,11 @@ export class CassioError extends Error {
 
 recognizeCopies(CassioError, 'CassioError')
 
+/** The error for wrong input. @param advice What to do, unless the message says so. */
+export function invalid(message: string, advice?: string): CassioError {
+  return new CassioError('CASSIO_INVALID', message, advice === undefined ? {} : { advice })
+}
+
 /** The error as plain data, for the wire and for `--json`. */
 export interface WireError extends ErrorDetails {
   readonly code: ErrorCode

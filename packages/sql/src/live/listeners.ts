@@ -1,12 +1,13 @@
 import {
   CassioError,
   errorToWire,
+  invalid,
   type SqlAccess,
   type SqlTableEvent,
   type WireError,
 } from '@cassiopeia/protocol'
 import { allows, requireAccess } from '../access'
-import { asCassioError, invalid } from '../errors'
+import { asCassioError } from '../errors'
 import { prefixOf } from '../rows'
 import type { Schema } from '../schema/schema'
 import type { RowChange } from '../view/tables'

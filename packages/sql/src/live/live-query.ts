@@ -1,5 +1,4 @@
-import type { SqlValue } from '@cassiopeia/protocol'
-import { invalid } from '../errors'
+import { invalid, type SqlValue } from '@cassiopeia/protocol'
 import { fingerprint, rowKey } from '../rows'
 import type { CompiledStatement } from '../statements/compile'
 import { notAQuery, type ResultBudget, type Statements } from '../statements/statements'

@@ -1,6 +1,12 @@
 import type { Timer } from '@cassiopeia/env'
-import type { SqlAccess, SqlEvent, SqlResumeParams, SqlSubscribeParams } from '@cassiopeia/protocol'
-import { formatKibOrMib, invalid, refused } from '../errors'
+import {
+  invalid,
+  type SqlAccess,
+  type SqlEvent,
+  type SqlResumeParams,
+  type SqlSubscribeParams,
+} from '@cassiopeia/protocol'
+import { formatKibOrMib, refused } from '../errors'
 import { fingerprint } from '../rows'
 import { bindValues, type KeyTableNames } from '../statements/requests'
 import { budgetOf, type Deadline, resultTooLarge, type Statements } from '../statements/statements'

@@ -1,4 +1,4 @@
-import { invalid } from '../errors'
+import { invalid } from '@cassiopeia/protocol'
 
 /** An error lists this many mistakes. A file that is not a schema has one in each statement. */
 const MISTAKES_MAX = 100

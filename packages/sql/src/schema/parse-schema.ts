@@ -1,5 +1,6 @@
 import {
   asciiUpper,
+  invalid,
   type SqlToken,
   splitTokens,
   sqlNameOf,
@@ -7,7 +8,7 @@ import {
   tokenizeSql,
 } from '@cassiopeia/protocol'
 import { type Database, quoted } from '../database'
-import { formatKibOrMib, invalid } from '../errors'
+import { formatKibOrMib } from '../errors'
 import { SQL_BYTES_MAX } from '../options'
 import { Mistakes } from './mistakes'
 import { definitionOf, type Report, readTable, withIndex } from './read-table'

@@ -1,6 +1,4 @@
-import type { SqlSchemaPlan, SqlSchemaStep } from '@cassiopeia/protocol'
-import { asciiUpper } from '@cassiopeia/protocol'
-import { invalid } from '../errors'
+import { asciiUpper, invalid, type SqlSchemaPlan, type SqlSchemaStep } from '@cassiopeia/protocol'
 import { haveSameFill } from '../rows'
 import type { Mistakes } from './mistakes'
 import type { Column, Schema, StoredQuery, Table } from './schema'

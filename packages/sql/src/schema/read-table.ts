@@ -1,5 +1,6 @@
 import {
   asciiUpper,
+  invalid,
   type SqlToken,
   type SqlValue,
   splitTokens,
@@ -8,7 +9,6 @@ import {
   tokenizeSql,
 } from '@cassiopeia/protocol'
 import { type Database, DatabaseError, quoted } from '../database'
-import { invalid } from '../errors'
 import { prefixOf } from '../rows'
 import type { Affinity, Collation, Column, Table, Unique } from './schema'
 import { scratchGuard } from './scratch'

@@ -1,6 +1,6 @@
-import { type SqlToken, splitTokens, tokenizeSql } from '@cassiopeia/protocol'
+import { invalid, type SqlToken, splitTokens, tokenizeSql } from '@cassiopeia/protocol'
 import type { Database } from '../database'
-import { formatKibOrMib, invalid, refused } from '../errors'
+import { formatKibOrMib, refused } from '../errors'
 import { SQL_BYTES_MAX } from '../options'
 import { nameIn, parseSchema } from './parse-schema'
 import { fillOf, textOfName } from './read-table'

@@ -1,12 +1,12 @@
 import {
   asciiUpper,
   type CassioError,
+  invalid,
   splitTokens,
   textOfTokens,
   tokenizeSql,
 } from '@cassiopeia/protocol'
 import { Action, type Database, type Statement } from '../database'
-import { invalid } from '../errors'
 
 /**
  * Decides what a user's statement may do, and finds the tables that it uses.

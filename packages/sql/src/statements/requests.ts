@@ -1,5 +1,11 @@
-import type { SqlParameters, SqlStatement, SqlTerms, SqlValue } from '@cassiopeia/protocol'
-import { formatKibOrMib, invalid } from '../errors'
+import {
+  invalid,
+  type SqlParameters,
+  type SqlStatement,
+  type SqlTerms,
+  type SqlValue,
+} from '@cassiopeia/protocol'
+import { formatKibOrMib } from '../errors'
 import { SQL_BYTES_MAX } from '../options'
 import { sqlValueOf } from '../rows'
 

@@ -3,6 +3,7 @@ import {
   BoundedMap,
   CassioError,
   formatDuration,
+  invalid,
   type SqlAccess,
   type SqlRows,
   type SqlStatement,
@@ -10,7 +11,7 @@ import {
 } from '@cassiopeia/protocol'
 import { requireAccess } from '../access'
 import { DatabaseError, type Guard } from '../database'
-import { formatKibOrMib, invalid, refused } from '../errors'
+import { formatKibOrMib, refused } from '../errors'
 import { VALUE_BYTES_MAX } from '../options'
 import { memoryOfValues, prefixOf } from '../rows'
 import type { View, ViewOwner } from '../view/view'

@@ -1,6 +1,7 @@
 import { sleep } from '@cassiopeia/env'
 import {
   CassioError,
+  invalid,
   NO_STAMP,
   type SqlAccess,
   type StampText,
@@ -8,7 +9,6 @@ import {
   ValueKind,
 } from '@cassiopeia/protocol'
 import { requireAccess } from '../access'
-import { invalid } from '../errors'
 import { encodeRow, parseRowKey, prefixOf, SCHEMA_KEY } from '../rows'
 import type { Schema, Table } from '../schema/schema'
 import { encodeSchema } from '../schema/stored-schema'

@@ -1,5 +1,4 @@
-import { CassioError, cellKey, type SqlAccess, unpackCells } from '@cassiopeia/protocol'
-import { invalid } from '../errors'
+import { CassioError, cellKey, invalid, type SqlAccess, unpackCells } from '@cassiopeia/protocol'
 import { SCHEMA_KEY } from '../rows'
 import type { Schema } from '../schema/schema'
 import { claimedOf } from '../unique/own-keys'

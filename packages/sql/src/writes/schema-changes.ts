@@ -2,13 +2,13 @@ import {
   asciiUpper,
   CassioError,
   FeatureLevel,
+  invalid,
   type SqlAccess,
   type SqlSchemaParams,
   type SqlSchemaPlan,
   ValueKind,
 } from '@cassiopeia/protocol'
 import { requireAccess } from '../access'
-import { invalid } from '../errors'
 import type { FoundKey } from '../ports'
 import { prefixOf, SCHEMA_KEY } from '../rows'
 import { Mistakes } from '../schema/mistakes'

@@ -1,6 +1,11 @@
-import { NO_STAMP, type SqlAccess, type SqlTerms, type StampText } from '@cassiopeia/protocol'
+import {
+  invalid,
+  NO_STAMP,
+  type SqlAccess,
+  type SqlTerms,
+  type StampText,
+} from '@cassiopeia/protocol'
 import { allows } from '../access'
-import { invalid } from '../errors'
 import type { SqlStore } from '../ports'
 import type { View } from '../view/view'
 

@@ -1,10 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
 
-/** The error for wrong input. */
-export function invalid(message: string, advice?: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message, advice === undefined ? {} : { advice })
-}
-
 /** Adds advice to an error of the system about a file. */
 export function fileError(path: string, error: unknown, advice: string): unknown {
   const { code, message } = error as NodeJS.ErrnoException

@@ -2,8 +2,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { pipeline, type Readable } from 'node:stream'
 import * as zlib from 'node:zlib'
-import type { CassioError } from '@cassiopeia/protocol'
-import { invalid } from './errors'
+import { type CassioError, invalid } from '@cassiopeia/protocol'
 
 /** The size of each read: large enough to be fast, small enough for steady progress. */
 const CHUNK_BYTES = 256 * 1024

@@ -1,7 +1,7 @@
 import type { Stats } from 'node:fs'
 import { type FileHandle, open, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import { PRIVATE_FILE, renameFile } from '@cassiopeia/env'
-import { invalid } from './errors'
+import { invalid } from '@cassiopeia/protocol'
 
 /** Where a command will write, and what exists there. */
 export interface Destination {

@@ -3,9 +3,9 @@ import { constants, createReadStream, type PathLike, type Stats } from 'node:fs'
 import { access, realpath, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import type { FileInfo, FilePutOptions } from '@cassiopeia/client'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, invalid } from '@cassiopeia/protocol'
 import type { FilesClient } from '../common/client'
-import { fileError, invalid } from '../common/errors'
+import { fileError } from '../common/errors'
 import type { ListedFile } from './file-list'
 
 const READ_BYTES = 256 * 1024

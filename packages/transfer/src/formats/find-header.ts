@@ -1,4 +1,4 @@
-import { invalid } from '../common/errors'
+import { invalid } from '@cassiopeia/protocol'
 
 export const SEPARATORS = Object.freeze({ comma: ',', semicolon: ';', tab: '\t', pipe: '|' })
 

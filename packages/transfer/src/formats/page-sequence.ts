@@ -1,4 +1,4 @@
-import { invalid } from '../common/errors'
+import { invalid } from '@cassiopeia/protocol'
 import { keyBytes, type TransferRecord } from './lines'
 
 /** Checks that the pages of each collection come in order. A page 0 always begins anew. Pure. */

@@ -1,6 +1,5 @@
 import { Readable } from 'node:stream'
-import { abbreviate } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { abbreviate, invalid } from '@cassiopeia/protocol'
 import { findHeader } from './find-header'
 import type { InputWarnings } from './input-warnings'
 import type { RecordBatches } from './lines'

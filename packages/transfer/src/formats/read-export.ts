@@ -1,6 +1,5 @@
 import { open } from 'node:fs/promises'
-import { abbreviate, CassioError } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { abbreviate, CassioError, invalid } from '@cassiopeia/protocol'
 import {
   type ExportEnd,
   type ExportHeader,

@@ -1,5 +1,4 @@
-import { abbreviate, exactNumber, InexactNumberError } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { abbreviate, exactNumber, InexactNumberError, invalid } from '@cassiopeia/protocol'
 import { ELEMENT_BYTES_MAX } from './json-text'
 import type { RecordBatches, TransferEntry, TransferRecord } from './lines'
 import { entryOfLine, entryOfRow, type Row, type RowShape, typedValue } from './rows'

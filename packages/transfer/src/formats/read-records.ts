@@ -1,4 +1,4 @@
-import { invalid } from '../common/errors'
+import { invalid } from '@cassiopeia/protocol'
 import { firstLine } from './find-header'
 import { InputWarnings } from './input-warnings'
 import { CommentFilter, type JsonKind, kindOfObjects } from './json-text'

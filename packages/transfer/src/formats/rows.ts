@@ -1,5 +1,4 @@
-import { abbreviate, readKeyNotation } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { abbreviate, invalid, readKeyNotation } from '@cassiopeia/protocol'
 import type { InputWarnings } from './input-warnings'
 import type { TransferEntry } from './lines'
 import { notationOrPlain } from './notation'

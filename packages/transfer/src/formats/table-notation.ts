@@ -1,5 +1,4 @@
-import { abbreviate } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { abbreviate, invalid } from '@cassiopeia/protocol'
 import type { TransferEntry } from './lines'
 import { readNotation } from './notation'
 import { entryOfRow, keyOf, type RowShape } from './rows'

@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { TextDecoder } from 'node:util'
-import { checkedText, ToUtf8 } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { checkedText, invalid, ToUtf8 } from '@cassiopeia/protocol'
 
 const NEWLINE = 0x0a
 /** Enough to recognise the format, and to find the column names. */

@@ -2,8 +2,7 @@ import { stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { StoredValue } from '@cassiopeia/client'
-import { crc32, sha256Hex } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { crc32, invalid, sha256Hex } from '@cassiopeia/protocol'
 import { loadJson, removeFile, saveJson } from '../common/output-file'
 
 /**

@@ -1,4 +1,4 @@
-import { invalid } from '../common/errors'
+import { invalid } from '@cassiopeia/protocol'
 
 /** The address of a Redis, and the number of a database. */
 export interface SourceAddress {

@@ -5,6 +5,7 @@ import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import {
   CassioError,
   errorToWire,
+  invalid,
   isTransient,
   type SqlSchemaAnswer,
   type SqlSchemaPlan,
@@ -12,7 +13,6 @@ import {
   tokenizeSql,
 } from '@cassiopeia/protocol'
 import { quoted } from '@cassiopeia/sql'
-import { invalid } from '../common/errors'
 import type { OpenInput } from '../common/open-input'
 import type { Progress } from '../common/progress'
 import type { CheckpointFile } from '../import/checkpoint'

@@ -2,12 +2,12 @@ import {
   abbreviate,
   asciiUpper,
   CassioError,
+  invalid,
   nearest,
   type SqlSchemaAnswer,
   type SqlValue,
 } from '@cassiopeia/protocol'
 import { quoted, type Statement } from '@cassiopeia/sql'
-import { invalid } from '../common/errors'
 import { readTable, type TableOptions } from '../formats/read-csv'
 import { affinityOf, explainStaging, type StagedColumn, type Staging } from './staging'
 

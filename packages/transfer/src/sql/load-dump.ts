@@ -1,6 +1,5 @@
-import { asciiUpper, sqlNameOf, tokenizeSql } from '@cassiopeia/protocol'
+import { asciiUpper, invalid, sqlNameOf, tokenizeSql } from '@cassiopeia/protocol'
 import { DatabaseError, quoted } from '@cassiopeia/sql'
-import { invalid } from '../common/errors'
 import { explainStaging, type Staging } from './staging'
 import { type DumpStatement, definitionsIn, StatementSplitter, tablesUsedBy } from './statements'
 

@@ -1,6 +1,5 @@
 import { basename } from 'node:path'
-import { type SqlSchemaAnswer, tokenizeSql } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import { invalid, type SqlSchemaAnswer, tokenizeSql } from '@cassiopeia/protocol'
 import type { TableOptions } from '../formats/read-csv'
 import { withHead } from '../formats/text-chunks'
 import { type CsvTarget, loadCsv } from './load-csv'

@@ -1,5 +1,5 @@
 import { open, stat } from 'node:fs/promises'
-import { invalid } from '../common/errors'
+import { invalid } from '@cassiopeia/protocol'
 import { explainStaging, type Staging } from './staging'
 
 export const SQLITE_MAGIC = Buffer.from('SQLite format 3\0', 'latin1')

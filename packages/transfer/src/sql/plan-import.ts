@@ -1,6 +1,7 @@
 import {
   asciiUpper,
   CassioError,
+  invalid,
   type SqlSchemaAnswer,
   type SqlState,
   type SqlTableInfo,
@@ -9,7 +10,6 @@ import {
   tokenizeSql,
 } from '@cassiopeia/protocol'
 import { quoted } from '@cassiopeia/sql'
-import { invalid } from '../common/errors'
 import { affinityOf, explainStaging, type StagedObject, Staging } from './staging'
 import { definitionsIn } from './statements'
 

@@ -1,7 +1,6 @@
 import { KeyedRandom, nodePorts } from '@cassiopeia/env'
-import { asciiUpper, sqlNameOf, tokenizeSql } from '@cassiopeia/protocol'
+import { asciiUpper, invalid, sqlNameOf, tokenizeSql } from '@cassiopeia/protocol'
 import { type Database, DatabaseError, openLocalDatabase, quoted } from '@cassiopeia/sql'
-import { invalid } from '../common/errors'
 import { constraintsOf } from './statements'
 
 /** All that staging depends on besides the file. A resumed import stages the same rows by it. */

@@ -72,7 +72,8 @@ function gapsIn({ manifest }: CheckedPoint): string | undefined {
 const TITLES = Object.freeze(['taken', 'kind', 'data', 'packs', 'large files', ''])
 
 function cellsOf({ takenAtMs, number, manifest, packBytes }: CheckedPoint): string[] {
-  const sizes = manifest && [manifest.cellBytes, packBytes, manifest.fileBytes].map(formatBytes)
+  const sizes =
+    manifest && [manifest.cellBytes, packBytes, manifest.fileBytes].map((each) => formatBytes(each))
   return [formatTime(takenAtMs), number === 0 ? 'full' : 'increment', ...(sizes ?? ['', '', ''])]
 }
 

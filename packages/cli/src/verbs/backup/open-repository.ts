@@ -2,8 +2,9 @@ import { resolve } from 'node:path'
 import { InPlaceCheck, Repository } from '@cassiopeia/backup'
 import { openBucket, parseBucketAddress } from '@cassiopeia/bucket'
 import { nodePortsWithHttp, type Ports } from '@cassiopeia/env'
+import { invalid } from '@cassiopeia/protocol'
 import { configError, readSecretFile } from '../../commands/secret'
-import { invalid, type VerbCall } from '../verb'
+import type { VerbCall } from '../verb'
 
 /** A key is not stretched as a password would be, so it must be too long to guess. */
 const KEY_LENGTH_MIN = 32

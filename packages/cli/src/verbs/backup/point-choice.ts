@@ -1,7 +1,8 @@
 import { type LineFacts, type Repository, RepositorySource, type Scratch } from '@cassiopeia/backup'
 import type { Ports } from '@cassiopeia/env'
+import { invalid } from '@cassiopeia/protocol'
 import { parseDuration } from '../../output/units'
-import { invalid, type VerbCall } from '../verb'
+import type { VerbCall } from '../verb'
 import { lineToJson, renderLines } from './render-plan'
 
 const TIME =

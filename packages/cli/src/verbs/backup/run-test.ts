@@ -16,11 +16,12 @@ import {
   CassioError,
   FeatureLevel,
   featureLevelOf,
+  invalid,
   VALUE_BYTES_DEFAULT,
 } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
 import { formatBytes, formatDuration } from '../../output/units'
-import { invalid, type VerbCall, type VerbOutcome } from '../verb'
+import type { VerbCall, VerbOutcome } from '../verb'
 import { showPlan } from './confirm-plan'
 import { backupPorts, inPlaceCheckOf, openRepository } from './open-repository'
 import { sourceOf } from './point-choice'

@@ -1,4 +1,4 @@
-import type { MembersRequest } from '@cassiopeia/protocol'
+import { invalid, type MembersRequest } from '@cassiopeia/protocol'
 import { askStatus } from '../../members/ask-status'
 import { askVoters } from '../../members/ask-voters'
 import { beginChange, withAdviceIfUnknown } from '../../members/begin-change'
@@ -14,7 +14,7 @@ import {
 import { renderProblems } from '../../output/problems'
 import { toJson } from '../../output/value'
 import type { CallRequest, VerbClient } from '../client'
-import { invalid, type Verb, type VerbCall, type VerbOutcome } from '../verb'
+import type { Verb, VerbCall, VerbOutcome } from '../verb'
 
 const NODES = Object.freeze({ value: 'HOST:PORT', many: true })
 const DATACENTERS = Object.freeze({ value: 'DATACENTER', many: true })

@@ -1,11 +1,11 @@
 import { open, rm, writeFile } from 'node:fs/promises'
 import type { LogLevelOptions } from '@cassiopeia/client'
-import { CassioError, type LogLevelAnswer } from '@cassiopeia/protocol'
+import { CassioError, invalid, type LogLevelAnswer } from '@cassiopeia/protocol'
 import { toCassioError } from '../../output/error'
 import { renderTable } from '../../output/table'
 import { formatBytes, formatDuration } from '../../output/units'
 import { abortable } from '../../process/signals'
-import { invalid, type VerbCall, type VerbOutcome } from '../verb'
+import type { VerbCall, VerbOutcome } from '../verb'
 
 type NodeLevel = { readonly address: string } & (LogLevelAnswer | { readonly error: CassioError })
 

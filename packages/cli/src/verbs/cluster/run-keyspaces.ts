@@ -1,4 +1,5 @@
 import {
+  invalid,
   type KeyspaceAnswer,
   type KeyspaceSettings,
   noKeyspaceError,
@@ -10,7 +11,7 @@ import { readReplicas } from '../../members/read-request'
 import { renderKeyspaces } from '../../output/keyspaces'
 import { renderMoveProgress } from '../../output/members'
 import { parseBytes, parseDuration } from '../../output/units'
-import { invalid, type VerbCall, type VerbInput, type VerbOutcome } from '../verb'
+import type { VerbCall, VerbInput, VerbOutcome } from '../verb'
 
 type Action = 'create' | 'drop' | 'undrop' | 'purge' | 'change'
 

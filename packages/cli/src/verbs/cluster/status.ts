@@ -1,7 +1,7 @@
-import { CassioError, type NodeStatus, parseAddress } from '@cassiopeia/protocol'
+import { CassioError, invalid, type NodeStatus, parseAddress } from '@cassiopeia/protocol'
 import { renderStatus } from '../../output/status'
 import { toJson } from '../../output/value'
-import { invalid, type Verb } from '../verb'
+import type { Verb } from '../verb'
 
 /** Limits the wait for the sizes of keyspaces. The status is then shown without them. */
 const SIZES_MS = 2_000

@@ -1,11 +1,11 @@
 import type { Held, HoldOptions } from '@cassiopeia/client'
 import type { KillOptions } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, invalid } from '@cassiopeia/protocol'
 import { toJson } from '../../output/value'
 import { KILLED_MESSAGE, killAfterFlag, parseKillAfter } from '../../process/kill-after'
 import type { TextOrBytes } from '../../shell/parse'
 import type { VerbClient } from '../client'
-import { invalid, type Verb, type VerbCall, type VerbOption, type VerbOutcome } from '../verb'
+import type { Verb, VerbCall, VerbOption, VerbOutcome } from '../verb'
 
 /**
  * Verbs that hold a lock or something similar while a program runs, or until they are interrupted.

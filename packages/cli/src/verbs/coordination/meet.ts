@@ -1,7 +1,8 @@
+import { invalid } from '@cassiopeia/protocol'
 import { toJson } from '../../output/value'
 import { killAfterFlag } from '../../process/kill-after'
 import { exitCodeOf } from '../../process/signals'
-import { invalid, type Verb, type VerbOption } from '../verb'
+import type { Verb, VerbOption } from '../verb'
 import { holdOptions, killOptions, outcomeOf, parseCount, refuseEmpty } from './hold'
 
 /** Verbs with which programs on different machines wait for each other. */

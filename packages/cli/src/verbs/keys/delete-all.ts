@@ -1,7 +1,8 @@
+import { invalid } from '@cassiopeia/protocol'
 import { renderValue } from '../../output/value'
 import type { TextOrBytes } from '../../shell/parse'
 import type { DeleteFoundRequest, VerbClient } from '../client'
-import { invalid, type Verb, type VerbCall, type VerbOption, type VerbOutcome } from '../verb'
+import type { Verb, VerbCall, VerbOption, VerbOutcome } from '../verb'
 
 /** The confirmation prompt counts at most this many keys. */
 const COUNT_MAX = 10_000

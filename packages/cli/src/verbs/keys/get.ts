@@ -1,9 +1,9 @@
 import type { Entry } from '@cassiopeia/client'
-import { type CassioError, omittedError } from '@cassiopeia/protocol'
+import { type CassioError, invalid, omittedError } from '@cassiopeia/protocol'
 import { renderStamp } from '../../output/explain'
 import { formatDuration } from '../../output/units'
 import { renderValue, toJson } from '../../output/value'
-import { invalid, type Verb, type VerbCall, type VerbOutcome } from '../verb'
+import type { Verb, VerbCall, VerbOutcome } from '../verb'
 
 export const NOT_FOUND = '(not found)'
 

@@ -1,5 +1,6 @@
+import { invalid } from '@cassiopeia/protocol'
 import { toJson } from '../../output/value'
-import { invalid, type Verb, type VerbInput } from '../verb'
+import type { Verb, VerbInput } from '../verb'
 
 export const incr: Verb = {
   name: 'incr',

@@ -1,15 +1,9 @@
 import type { WriteReceipt } from '@cassiopeia/client'
+import { invalid } from '@cassiopeia/protocol'
 import { toJson } from '../../output/value'
 import type { TextOrBytes } from '../../shell/parse'
 import type { WriteRequest } from '../client'
-import {
-  invalid,
-  type Verb,
-  type VerbCall,
-  type VerbInput,
-  type VerbOption,
-  type VerbOutcome,
-} from '../verb'
+import type { Verb, VerbCall, VerbInput, VerbOption, VerbOutcome } from '../verb'
 import { parseJsonWord, parseTypedValue, VALUE_TYPES, type ValueType } from './typed-value'
 
 const WRITE_OPTIONS: readonly VerbOption[] = [

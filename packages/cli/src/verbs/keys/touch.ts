@@ -1,6 +1,7 @@
+import { invalid } from '@cassiopeia/protocol'
 import { parseDuration } from '../../output/units'
 import { toJson } from '../../output/value'
-import { invalid, type Verb } from '../verb'
+import type { Verb } from '../verb'
 import { NOT_FOUND } from './get'
 
 export const touch: Verb = {

@@ -1,7 +1,6 @@
-import { InexactNumberError, readJson } from '@cassiopeia/protocol'
+import { InexactNumberError, invalid, readJson } from '@cassiopeia/protocol'
 import type { TextOrBytes } from '../../shell/parse'
 import { readText } from '../../text-input/text-input'
-import { invalid } from '../verb'
 
 export const VALUE_TYPES = Object.freeze(['text', 'json', 'bytes', 'base64'] as const)
 export type ValueType = (typeof VALUE_TYPES)[number]

@@ -1,8 +1,8 @@
-import { parseWatchConsistency, WATCH_CONSISTENCIES } from '@cassiopeia/protocol'
+import { invalid, parseWatchConsistency, WATCH_CONSISTENCIES } from '@cassiopeia/protocol'
 import { renderStamp } from '../../output/explain'
 import { renderValue, showValue, toJson } from '../../output/value'
 import { textOrBytes } from '../../shell/parse'
-import { invalid, type Verb } from '../verb'
+import type { Verb } from '../verb'
 
 export const watch: Verb = {
   name: 'watch',

@@ -2,6 +2,7 @@ import { mkdtemp, open, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { processClock } from '@cassiopeia/env'
+import { invalid } from '@cassiopeia/protocol'
 import {
   type EntryInNotation,
   ExportFile,
@@ -18,7 +19,7 @@ import {
   writeTable,
 } from '@cassiopeia/transfer'
 import { renderKeys } from '../../output/transfer'
-import { invalid, type VerbCall } from '../verb'
+import type { VerbCall } from '../verb'
 import {
   type CopyTotals,
   copyKeys,

@@ -1,3 +1,4 @@
+import { invalid } from '@cassiopeia/protocol'
 import {
   type ExportCheckpoint,
   type ExportHeader,
@@ -10,7 +11,7 @@ import { renderKeys } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
 import type { VerbClient } from '../client'
 import { knownKeyspaces } from '../in-keyspace'
-import { invalid, type VerbCall, type VerbOutcome } from '../verb'
+import type { VerbCall, VerbOutcome } from '../verb'
 import {
   type CopyTotals,
   copyKeys,

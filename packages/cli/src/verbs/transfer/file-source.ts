@@ -1,5 +1,5 @@
 import { processClock } from '@cassiopeia/env'
-import { readKeyNotation } from '@cassiopeia/protocol'
+import { invalid, readKeyNotation } from '@cassiopeia/protocol'
 import {
   CheckpointFile,
   checkTail,
@@ -13,7 +13,7 @@ import {
   readRecords,
 } from '@cassiopeia/transfer'
 import { parseTypedValue, VALUE_TYPES } from '../keys/typed-value'
-import { invalid, type VerbCall, type VerbInput } from '../verb'
+import type { VerbCall, VerbInput } from '../verb'
 import { columnsOf, separatorOf } from './table-flags'
 
 /**

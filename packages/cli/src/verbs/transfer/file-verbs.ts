@@ -1,6 +1,7 @@
+import { invalid } from '@cassiopeia/protocol'
 import { formatBytes } from '../../output/units'
 import { NOT_FOUND } from '../keys/get'
-import { invalid, type Verb } from '../verb'
+import type { Verb } from '../verb'
 
 export const put: Verb = {
   name: 'put',

@@ -2,6 +2,7 @@ import { open } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type { FileInfo, FilePutOptions } from '@cassiopeia/client'
 import { makePrivateDirectory } from '@cassiopeia/env'
+import { invalid } from '@cassiopeia/protocol'
 import {
   checkLocalPath,
   copyEach,
@@ -28,7 +29,7 @@ import { lookup } from 'mrmime'
 import { renderFiles } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
 import { NOT_FOUND } from '../keys/get'
-import { invalid, type VerbCall, type VerbOutcome } from '../verb'
+import type { VerbCall, VerbOutcome } from '../verb'
 import { FileProgress, interrupted, transferSignal } from './progress'
 
 /** `cassio put FILE`. */

@@ -1,4 +1,5 @@
 import { processClock } from '@cassiopeia/env'
+import { invalid } from '@cassiopeia/protocol'
 import {
   CopiedKeys,
   type CopyTarget,
@@ -18,7 +19,7 @@ import { formatBytes, formatDuration } from '../../output/units'
 import { renderValue, toJson } from '../../output/value'
 import { textOrBytes } from '../../shell/parse'
 import { placeOf } from '../in-keyspace'
-import { invalid, type VerbCall, type VerbOutcome } from '../verb'
+import type { VerbCall, VerbOutcome } from '../verb'
 import { interrupted, meterOf } from './progress'
 
 /** Options of `cassio import` that apply to a Redis. */

@@ -1,5 +1,5 @@
 import { processClock } from '@cassiopeia/env'
-import { CassioError, ERROR_CODES } from '@cassiopeia/protocol'
+import { CassioError, ERROR_CODES, invalid } from '@cassiopeia/protocol'
 import {
   type CheckpointFile,
   type Difference,
@@ -20,7 +20,7 @@ import { formatBytes, formatDuration } from '../../output/units'
 import { toJson } from '../../output/value'
 import { textOrBytes } from '../../shell/parse'
 import { placeOf } from '../in-keyspace'
-import { invalid, type VerbCall, type VerbInput, type VerbOutcome } from '../verb'
+import type { VerbCall, VerbInput, VerbOutcome } from '../verb'
 import { FileSource, type ImportSource } from './file-source'
 import { runRedisImport } from './import-redis'
 import { interrupted, meterOf } from './progress'

@@ -1,5 +1,5 @@
+import { invalid } from '@cassiopeia/protocol'
 import { SEPARATORS } from '@cassiopeia/transfer'
-import { invalid } from '../verb'
 
 /**
  * Parses `--separator`.

@@ -1,5 +1,5 @@
 import type { MemoryLimit } from '@cassiopeia/env'
-import { invariant } from '@cassiopeia/protocol'
+import { formatBytes, invariant } from '@cassiopeia/protocol'
 
 /**
  * Divides a node's memory among its budgets, so that all of them can be full at the same time.
@@ -304,7 +304,7 @@ function wholeMib(bytes: number): number {
 }
 
 function inMib(bytes: number): string {
-  return bytes < MIB ? `${Math.floor(bytes)} bytes` : `${Math.floor(bytes / MIB)} MiB`
+  return bytes < MIB ? `${Math.floor(bytes)} bytes` : formatBytes(bytes, ['MiB'], Math.floor)
 }
 
 /** The option that a refusal should advise to raise: `usual`, unless the total limits the budget. */

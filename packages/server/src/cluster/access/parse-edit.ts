@@ -1,9 +1,9 @@
 import {
   type AccessEdit,
   CATEGORIES,
-  CassioError,
   GRANT_KINDS,
   type GrantKind,
+  invalid,
   isKeyGrant,
   isPrivilege,
   isTokenId,
@@ -201,8 +201,4 @@ function someOf<Choice>(given: unknown, choices: readonly Choice[]): Choice[] {
 function listOf(given: unknown, lengthMax: number, what: string): readonly unknown[] {
   if (Array.isArray(given) && given.length <= lengthMax) return given
   throw invalid(`a change of users takes a list of up to ${lengthMax} ${what}`)
-}
-
-function invalid(message: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message)
 }

@@ -1,11 +1,11 @@
 import {
-  CassioError,
   type ClusterMap,
   CONSISTENCY_LEVELS,
   DEFAULT_KEYSPACE,
   EXPIRY_MS_MAX,
   hasHashTags,
   homeOf,
+  invalid,
   isObject,
   type Keyspace,
   type KeyspaceEdit,
@@ -132,8 +132,4 @@ function describe(keyspace: Keyspace, movingPartitions: number): KeyspaceInfo {
 
 function isWhole(value: unknown, min: number, max: number): boolean {
   return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
-}
-
-function invalid(message: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message)
 }

@@ -10,6 +10,7 @@ import {
   HeaderField,
   type ItemsAnswer,
   type ItemsParams,
+  invalid,
   PAGE_ITEMS_MAX,
   STAMP_BYTES,
   StoredItems,
@@ -128,8 +129,4 @@ function decodeCursor(text: unknown): Cursor {
     stamp: bytes.subarray(STAMP_AT, POSITION_AT),
     position: bytes.subarray(POSITION_AT),
   }
-}
-
-function invalid(message: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message)
 }

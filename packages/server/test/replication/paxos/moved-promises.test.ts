@@ -14,6 +14,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
+import { TurnClock } from '../../../src/base/transport/turn-clock'
 import { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
 import type { Effect, KeyState, Task } from '../../../src/replication/paxos/operations/advance'
 import { perform } from '../../../src/replication/paxos/operations/commands'
@@ -38,7 +39,6 @@ import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { MODEL_BITS, ModelStore } from '../repair/model-store'
 import { partitionOfKey } from './serial-world'
 import { acceptorOf, askOwn, type StepHandlers } from './steps/steps'
-import { TurnClock } from '../../../src/base/transport/turn-clock'
 
 const KEY = Buffer.from('visits')
 const HASH = keyHash(KEY, 0, KEY.length)

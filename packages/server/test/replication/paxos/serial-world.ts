@@ -10,6 +10,7 @@ import {
 import { HybridClock } from '../../../src/base/clock/hybrid-clock'
 import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
+import { TurnClock } from '../../../src/base/transport/turn-clock'
 import { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
 import { DEFAULT_TUNING } from '../../../src/replication/paxos/common/paxos-tuning'
 import type { KeyState } from '../../../src/replication/paxos/operations/advance'
@@ -28,7 +29,6 @@ import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { hashOf, MODEL_BITS, ModelStore } from '../repair/model-store'
 import { ChangingRow, type RowNode } from './changing-row'
 import { acceptorOf, askOwn } from './steps/steps'
-import { TurnClock } from '../../../src/base/transport/turn-clock'
 
 const BITS = MODEL_BITS
 const EPOCH_MS = Date.UTC(2025, 0, 1)

@@ -2,6 +2,7 @@ import {
   CassioError,
   type ClusterMap,
   type ClusterMember,
+  invalid,
   isObject,
   type MembersRequest,
 } from '@cassiopeia/protocol'
@@ -41,11 +42,11 @@ const PARTS: Readonly<Record<keyof MembersRequest, Check>> = {
  * field.
  */
 export function parseRequest(value: unknown): MembersRequest {
-  if (!isObject(value)) throw invalid('it is not an object')
+  if (!isObject(value)) throw invalidChange('it is not an object')
   for (const [name, part] of Object.entries(value)) {
-    if (!Object.hasOwn(PARTS, name)) throw invalid(`there is no field '${name.slice(0, 40)}'`)
+    if (!Object.hasOwn(PARTS, name)) throw invalidChange(`there is no field '${name.slice(0, 40)}'`)
     if (part !== undefined && !PARTS[name as keyof MembersRequest](part))
-      throw invalid(`'${name}' has the wrong type`)
+      throw invalidChange(`'${name}' has the wrong type`)
   }
   return value
 }
@@ -91,8 +92,8 @@ function recordOf(fields: Readonly<Record<string, Check>>): Check {
     isObject(value) && Object.entries(fields).every(([name, isField]) => isField(value[name]))
 }
 
-function invalid(what: string): CassioError {
-  return new CassioError('CASSIO_INVALID', `the requested change of members is invalid: ${what}`)
+function invalidChange(what: string): CassioError {
+  return invalid(`the requested change of members is invalid: ${what}`)
 }
 
 /** The facts about nodes that the planner needs besides the cluster map. */

@@ -1,5 +1,6 @@
 import {
   type ClusterMap,
+  formatBytes,
   formatDuration,
   type MembersPlan,
   type MembersRequest,
@@ -153,6 +154,5 @@ function count(number: number, noun: string): string {
 }
 
 function sizeText(bytes: number): string {
-  const [unit, size] = bytes < 2 ** 30 ? ['MiB', 2 ** 20] : ['GiB', 2 ** 30]
-  return `${(bytes / (size as number)).toFixed(1)} ${unit}`
+  return formatBytes(bytes, ['MiB', 'GiB'], (count) => count.toFixed(1))
 }

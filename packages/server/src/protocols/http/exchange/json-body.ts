@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { CassioError, isObject } from '@cassiopeia/protocol'
+import { invalid, isObject } from '@cassiopeia/protocol'
 
 export type Fields = Readonly<Record<string, unknown>>
 
@@ -18,8 +18,4 @@ export function parseObject(body: Buffer, example: string): Fields {
     // The body is not JSON. It gets the same error as other JSON than an object.
   }
   throw invalid(`the body must be JSON such as ${example}`)
-}
-
-export function invalid(message: string): CassioError {
-  return new CassioError('CASSIO_INVALID', message)
 }

@@ -1,6 +1,7 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   consistencyName,
+  invalid,
   keyNotation,
   type PackedScanPage,
   type ScanParams,
@@ -9,7 +10,6 @@ import {
 } from '@cassiopeia/protocol'
 import { PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
 import type { Exchange } from '../exchange/exchange'
-import { invalid } from '../exchange/json-body'
 import { COLLECTION, jsonForm } from '../exchange/json-forms'
 import type { Parameters, ParameterValues } from '../exchange/parameters'
 import { type Route, route } from '../exchange/route'

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { encodeText, isObject, readKeyNotation } from '@cassiopeia/protocol'
+import { encodeText, invalid, isObject, readKeyNotation } from '@cassiopeia/protocol'
 import {
   ITEM_COMMAND_NAMES,
   type ItemCommand,
@@ -7,7 +7,7 @@ import {
   type ItemReply,
 } from '../../redis/commands/item-commands'
 import type { RespGateway } from '../../redis/resp-gateway'
-import { invalid, parseObject } from '../exchange/json-body'
+import { parseObject } from '../exchange/json-body'
 import { jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'

@@ -6,12 +6,12 @@ import {
   formatStamp,
   type ItemsAnswer,
   type ItemsParams,
+  invalid,
   PAGE_ITEMS_DEFAULT,
   PAGE_ITEMS_MAX,
 } from '@cassiopeia/protocol'
 import { ItemCommands } from '../../redis/commands/item-commands'
 import type { RespGateway } from '../../redis/resp-gateway'
-import { invalid } from '../exchange/json-body'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'

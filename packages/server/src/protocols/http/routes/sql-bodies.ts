@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer'
 import {
   InexactNumberError,
+  invalid,
   isObject,
   readJson,
   type SqlParameter,
   type SqlStatement,
   writeJson,
 } from '@cassiopeia/protocol'
-import { invalid } from '../exchange/json-body'
 
 /**
  * Parses the bodies of SQL requests: Corrosion's JSON, or SQL text, which never begins like JSON.

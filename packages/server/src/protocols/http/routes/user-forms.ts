@@ -4,6 +4,7 @@ import {
   type Grant,
   type GrantKind,
   grantRule,
+  invalid,
   isKeyGrant,
   isObject,
   isPrivilege,
@@ -13,7 +14,7 @@ import {
   type UserInfo,
   type UserRule,
 } from '@cassiopeia/protocol'
-import { type Fields, invalid } from '../exchange/json-body'
+import type { Fields } from '../exchange/json-body'
 
 /** Users and their changes as JSON, with the schemas. Pure. */
 

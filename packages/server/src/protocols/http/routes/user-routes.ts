@@ -1,6 +1,6 @@
-import type { AccessAnswer, AccessEdit, UsersAnswer } from '@cassiopeia/protocol'
+import { type AccessAnswer, type AccessEdit, invalid, type UsersAnswer } from '@cassiopeia/protocol'
 import type { Exchange } from '../exchange/exchange'
-import { type Fields, invalid, parseObject } from '../exchange/json-body'
+import { type Fields, parseObject } from '../exchange/json-body'
 import { decodePercent } from '../exchange/parameters'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, TIMEOUT } from '../exchange/services'

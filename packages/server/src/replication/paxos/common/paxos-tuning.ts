@@ -1,7 +1,7 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
 import { usesShortcut } from '../../../base/common/shortcuts'
-import { REMEMBERED_MAX } from '../operations/advance'
 import { SLICE_MS } from '../../../base/transport/turn-clock'
+import { REMEMBERED_MAX } from '../operations/advance'
 
 const KIB = 1024
 const MIB = 1024 * KIB

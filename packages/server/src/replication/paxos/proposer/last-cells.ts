@@ -1,4 +1,4 @@
-import { CELL_STAMP_AT, invariant, BoundedMap } from '@cassiopeia/protocol'
+import { BoundedMap, CELL_STAMP_AT, invariant } from '@cassiopeia/protocol'
 import { isLater } from '../../replica/promises'
 
 /**

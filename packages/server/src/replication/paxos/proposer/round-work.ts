@@ -1,12 +1,12 @@
 import { CassioError, invariant, type Moment } from '@cassiopeia/protocol'
 import type { Deadlines, Due } from '../../../base/common/deadlines'
 import type { Span } from '../../../base/telemetry/tracing'
+import type { TurnClock } from '../../../base/transport/turn-clock'
 import type { ElementSession } from '../../headers/element-session'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import { type History, REMEMBERED_MAX, type Task, type TaskOutcome } from '../operations/advance'
 import { type Job, type KeyQueue, mayBeDone } from './key-queue'
 import type { RoundWork } from './round'
-import type { TurnClock } from '../../../base/transport/turn-clock'
 
 /** A round takes no further operation once those before have read or listed this many bytes. */
 const ELEMENT_BYTES_MAX = 1024 * 1024

@@ -18,11 +18,13 @@ import {
 import type { Stamper } from '../../../base/clock/stamper'
 import { Deadlines } from '../../../base/common/deadlines'
 import type { Span, Tracing } from '../../../base/telemetry/tracing'
+import type { TurnClock } from '../../../base/transport/turn-clock'
 import type { Headers } from '../../headers/headers'
 import { copyOf, copyOfStamp } from '../../replica/promises'
 import { BusyKeys, showsContention } from '../common/contended-keys'
 import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
 import type { HeldLock, Task } from '../operations/advance'
+import { newHistories } from '../operations/advance'
 import type { Electorate } from './electorate'
 import { KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
@@ -32,8 +34,6 @@ import { late, TimedJob, Work } from './round-work'
 import type { SoleReplica } from './sole-replica'
 import { runSoleRound, type SoleRoundPorts } from './sole-round'
 import type { Turn, Turns } from './turns'
-import { newHistories } from '../operations/advance'
-import type { TurnClock } from '../../../base/transport/turn-clock'
 
 export interface SerialCoordinatorParts {
   /**
