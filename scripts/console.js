@@ -20,6 +20,8 @@ function buildConsole() {
     bundle: true,
     minify: true,
     platform: 'browser',
+    // The page takes only types and this table from the package, whose other files need Node.
+    alias: { '@cassiopeia/protocol': join(PACKAGE, '../protocol/src/cells/key-kinds.ts') },
     // Light and dark colours in one rule are as old as these.
     target: ['chrome123', 'firefox120', 'safari17.5'],
     jsx: 'automatic',

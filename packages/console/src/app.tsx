@@ -1,4 +1,4 @@
-import type { NodeStatus } from '@cassiopeia/protocol'
+import { KEY_KINDS, type NodeStatus } from '@cassiopeia/protocol'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { ask } from './api/ask'
 import type { KeyName } from './api/key-name'
@@ -57,8 +57,8 @@ function viewsFor(
     changes: inKeyspaces.some((each) => each.read.length > 0),
     files: abilities.includes('read-files'),
     users: hasUsers && abilities.includes('users'),
-    sql: overlaps(read, 'sql/'),
-    services: overlaps(read, 'services/'),
+    sql: overlaps(read, KEY_KINDS.sql.prefix),
+    services: overlaps(read, KEY_KINDS.service.prefix),
     locks: inKeyspaces.length > 0,
   }
   return (Object.keys(VIEWS) as View[]).filter((view) => isShown[view])

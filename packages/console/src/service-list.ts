@@ -1,3 +1,4 @@
+import { KEY_KINDS } from '@cassiopeia/protocol'
 import type { KeyName } from './api/key-name'
 
 export interface Instance {
@@ -12,7 +13,7 @@ export interface Instance {
   readonly tags: readonly string[]
 }
 
-export const SERVICES_PREFIX = 'services/'
+export const SERVICES_PREFIX: string = KEY_KINDS.service.prefix
 
 /**
  * Reads the record of a service for display. Any client with the grant can write anything, so no

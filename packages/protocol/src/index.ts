@@ -73,10 +73,11 @@ export {
   type Ability,
   EVERY_KEYSPACE,
   type KeyspacePermissions,
+  neededForKey,
   type PermissionList,
   Permissions,
 } from './access/permissions'
-export { beginsWith, PrefixSet } from './access/prefix-set'
+export { PrefixSet } from './access/prefix-set'
 export { whitespaceDifference, whitespaceIn } from './access/secret-whitespace'
 export {
   type Caveat,
@@ -301,24 +302,12 @@ export {
   stampJustAfter,
   tagByContent,
 } from './cells/given-stamp'
-export {
-  COPY_KEY_PREFIX,
-  FILE_KEY_PREFIX,
-  HIDDEN_KEYS,
-  HISTORY_KEY_PREFIX,
-  hiddenKeysOf,
-  isHiddenCell,
-  isOwnKey,
-  isTransactionRecord,
-  LEASE_KEY_PREFIX,
-  OWN_KEY_PREFIX,
-  RECORD_KEY_PREFIX,
-  wantsHiddenKeys,
-} from './cells/hidden-keys'
 export { keyHash } from './cells/key-hash'
+export * from './cells/key-kinds'
 export { isLeased, type Ownership, ownerAfter } from './cells/key-owner'
 export { afterPrefix, isWithin, type KeyBounds, type KeySpan, spanOf } from './cells/key-span'
 export * from './cells/keyspace-keys'
+export * from './cells/kind-of-key'
 export { CellPacker, packedCellsFault, packedSize, unpackCells } from './cells/packed-cells'
 export * from './cells/serial-record'
 export { checkSizes, keyLengthError, sizeFault, valueLengthError } from './cells/sizes'
@@ -428,6 +417,7 @@ export { BoundedMap } from './common/bounded-map'
 export { formatBytes, UNIT_BYTES } from './common/byte-size'
 export { writeHex, writeLatin1 } from './common/byte-text'
 export {
+  beginsWith,
   copyBytes,
   readUint16,
   readUint32,

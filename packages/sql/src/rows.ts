@@ -1,6 +1,8 @@
 import {
   decodeValue,
+  KEY_KINDS,
   pack,
+  SQL_SCHEMA_KEY,
   type SqlValue,
   STAMP_BYTES,
   type StampText,
@@ -15,8 +17,8 @@ import type { Column, Table } from './schema/schema'
  * its name in a mirror are the same string.
  */
 
-export const SQL_PREFIX = 'sql/'
-export const SCHEMA_KEY = 'sql/.schema'
+export const SQL_PREFIX: string = KEY_KINDS.sql.prefix
+export const SCHEMA_KEY: string = SQL_SCHEMA_KEY.toString()
 export const WRITE_ID_BYTES = 8
 const MARK_FIELD = ''
 /** The item of the mark's field that names the columns of `Row.reals`. */

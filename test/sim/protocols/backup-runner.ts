@@ -3,8 +3,9 @@ import type { CassioClient } from '@cassiopeia/client'
 import {
   cellKey,
   EXPIRY_MS_MAX,
-  isTransactionRecord,
+  KEY_KINDS,
   keyspaceIdOfKey,
+  kindOfCell,
   unpackCells,
 } from '@cassiopeia/protocol'
 import type { CutTime } from './point-ledger'
@@ -65,7 +66,8 @@ export class BackupRunner {
       ...(cut.keyspaces ?? []).flatMap(({ id, isWhole }) => (isWhole ? [] : id)),
     ]
     const counts = (cell: Buffer) =>
-      continued.includes(keyspaceIdOfKey(cellKey(cell, 0))) || isTransactionRecord(cell, 0)
+      continued.includes(keyspaceIdOfKey(cellKey(cell, 0))) ||
+      kindOfCell(cell, 0) === KEY_KINDS.record
     this.chain = cut.isIncrement ? [...this.chain.filter(counts), ...cells] : cells
     this.since = cut.next
     this.count += 1

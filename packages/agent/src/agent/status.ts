@@ -1,3 +1,4 @@
+import { KEY_KINDS } from '@cassiopeia/protocol'
 import { STATUSES, type Status } from '../catalog/records'
 import type { FileStatus } from '../render/renderer'
 import { OBSTACLES } from '../render/rollout'
@@ -46,7 +47,7 @@ const CURRENT_MS_MAX = 20_000
 export function isUpToDate(status: AgentStatus): boolean {
   const isCurrent = status.copies.every(({ prefix, staleMs }) =>
     // An agent works without the grant for this prefix.
-    staleMs === null ? prefix === 'maintenance/' : staleMs <= CURRENT_MS_MAX,
+    staleMs === null ? prefix === KEY_KINDS.maintenance.prefix : staleMs <= CURRENT_MS_MAX,
   )
   const areWritten = status.files.every(({ obstacle }) => !obstacle || obstacle.kind === 'spread')
   return isCurrent && areWritten && status.isRegistered

@@ -1,4 +1,4 @@
-import { CassioError, ipBytes, isObject } from '@cassiopeia/protocol'
+import { CassioError, ipBytes, isObject, KEY_KINDS } from '@cassiopeia/protocol'
 
 /**
  * The records of services and hosts, and their keys. Pure.
@@ -9,8 +9,8 @@ import { CassioError, ipBytes, isObject } from '@cassiopeia/protocol'
  * addresses also contain no character that has a meaning in a configuration file.
  */
 
-export const SERVICES_PREFIX = 'services/'
-export const HOSTS_PREFIX = 'hosts/'
+export const SERVICES_PREFIX: string = KEY_KINDS.service.prefix
+export const HOSTS_PREFIX: string = KEY_KINDS.host.prefix
 
 export const STATUSES = ['passing', 'warning', 'critical', 'draining', 'maintenance'] as const
 export type Status = (typeof STATUSES)[number]

@@ -1,4 +1,4 @@
-import { isObject } from '@cassiopeia/protocol'
+import { isObject, KEY_KINDS } from '@cassiopeia/protocol'
 
 /**
  * The records of Consul's sessions and locks, and their keys. Pure.
@@ -6,7 +6,7 @@ import { isObject } from '@cassiopeia/protocol'
  * They lie beside the keys that they describe, so that other clients see only the plain values.
  */
 
-export const LOCKS_PREFIX = '_consul/'
+export const LOCKS_PREFIX: string = KEY_KINDS.consul.prefix
 export const SESSIONS_PREFIX = `${LOCKS_PREFIX}sessions/`
 export const KEYS_PREFIX = `${LOCKS_PREFIX}keys/`
 

@@ -1,4 +1,4 @@
-import { isObject } from '@cassiopeia/protocol'
+import { isObject, KEY_KINDS } from '@cassiopeia/protocol'
 import { isHostName } from '../catalog/records'
 import { type Data, partsOf } from './data'
 import { newTraits, traitsOf } from './traits'
@@ -12,7 +12,7 @@ export interface Verdict {
   readonly reason: string
 }
 
-export const RENDERS_PREFIX = 'renders/'
+export const RENDERS_PREFIX: string = KEY_KINDS.render.prefix
 
 /** Pseudo-versions: ABSENT for a missing key or trait, PRESENT for an existing trait. */
 const ABSENT = 'absent'

@@ -1,6 +1,6 @@
 import type { CassioClient, Mirror } from '@cassiopeia/client'
 import type { Logger } from '@cassiopeia/env'
-import type { CassioError } from '@cassiopeia/protocol'
+import { type CassioError, KEY_KINDS } from '@cassiopeia/protocol'
 import { refuseProblems, serviceProblems } from '../catalog/records'
 import { LASTING } from '../lasting'
 import type { LocalServices } from './local-services'
@@ -10,7 +10,7 @@ import type { LocalServices } from './local-services'
  * under no lease, so it outlasts restarts. The holder of the service's lease follows the whole
  * prefix, because nodes accept only a limited number of different watches.
  */
-export const MAINTENANCE_PREFIX = 'maintenance/'
+export const MAINTENANCE_PREFIX: string = KEY_KINDS.maintenance.prefix
 
 /**
  * @param reason Undefined ends the maintenance.

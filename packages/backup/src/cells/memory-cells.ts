@@ -1,4 +1,4 @@
-import { isTransactionRecord, keyBeginsWith, reconcile } from '@cassiopeia/protocol'
+import { keyBeginsWith, kindOfCell, reconcile } from '@cassiopeia/protocol'
 import {
   comparePlaces,
   PAGE_BYTES,
@@ -26,14 +26,14 @@ export class MemoryCells implements CellSource {
   }
 
   records(): AsyncIterable<CellPage> {
-    return this.pagesOf(({ cells }) => isTransactionRecord(cells, 0))
+    return this.pagesOf(({ cells }) => kindOfCell(cells, 0).backups === 'records')
   }
 
   cells({ fromPartition = 0, prefix }: CellsOptions = {}): AsyncIterable<CellPage> {
     return this.pagesOf(
       ({ cells, partition }) =>
         partition >= fromPartition &&
-        !isTransactionRecord(cells, 0) &&
+        kindOfCell(cells, 0).backups === 'cells' &&
         (prefix === undefined || keyBeginsWith(cells, 0, prefix)),
     )
   }

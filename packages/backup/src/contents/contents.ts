@@ -72,6 +72,8 @@ export interface ContentsOptions {
   /** Only the keyspace with this id. Files belong to keyspace 0. Default: all keyspaces. */
   readonly keyspaceId?: number | undefined
   readonly withoutFiles?: boolean | undefined
+  /** Returns the kinds of keys that an export has, instead of those that a restore writes. */
+  readonly isExport?: boolean | undefined
   /** Only keys with this prefix. Files have no keys, so any prefix but an empty one omits them. */
   readonly prefix?: Buffer | undefined
   /** The `position` of the last part that an earlier run has dealt with. */

@@ -5,6 +5,7 @@ import {
   isLocked,
   isTombstone,
   keyBeginsWith,
+  RESERVED_BYTE,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { LockResolver } from '../cells/lock-resolver'
@@ -26,9 +27,6 @@ export async function visitLiveCells(
     if (!isTombstone(unlocked, 0)) visit(unlocked, 0)
   }
 }
-
-/** The 18 bytes of a keyspace begin with this one. */
-const RESERVED_BYTE = 0xff
 
 /** Whether a cell's key has this prefix, after the 18 bytes of its keyspace if it has them. */
 export function hasPrefix(cells: Buffer, at: number, prefix: Buffer): boolean {

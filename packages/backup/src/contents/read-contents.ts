@@ -1,19 +1,20 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
-  COLOCATED_KEY_PREFIX,
   cellBytes,
+  cellExpiryMs,
   cellKey,
   cellKind,
   cellSize,
   cellValue,
   FILE_KEY_PREFIX,
   HEADER_KIND,
+  isDeletedRow,
   isExpired,
   isSerial,
   keyBeginsWith,
   keyHash,
+  kindOfCell,
   NEVER,
-  OWN_KEY_PREFIX,
   serialStateOf,
   writeCell,
 } from '@cassiopeia/protocol'
@@ -30,7 +31,6 @@ import { formatPosition, lastKeyOf, offsetAfter, type Position, parsePosition } 
 import { orderOfFileCell, UploadJoin } from './saved-files'
 import { CellKey, collectionPart } from './saved-key'
 import { addSessions, LEASE_RECORDS, type Sessions } from './sessions'
-import { isSqlDeletion, isSqlKey } from './sql-deletions'
 
 /**
  * Turns cells into what users have stored, in two passes.
@@ -120,11 +120,13 @@ class ContentsReader {
 
   /** Defers a cell or leaves it out. @returns true if it is a plain key instead. */
   private sortOut(cells: Buffer, at: number): boolean {
-    const { prefix, nowMs, leftOut, withoutFiles } = this.options
-    if (hasPrefix(cells, at, OWN_KEY_PREFIX)) {
-      if (keyBeginsWith(cells, at, COLOCATED_KEY_PREFIX)) this.elementBytes += cellSize(cells, at)
+    const { prefix, nowMs, leftOut, withoutFiles, isExport } = this.options
+    const { restores, isExported } = kindOfCell(cells, at)
+    if (isExport ? !isExported : restores !== 'keys') {
+      const wantsFiles = !prefix?.length && !withoutFiles && !isExport
+      if (restores === 'parts') this.elementBytes += cellSize(cells, at)
       else if (hasPrefix(cells, at, LEASE_RECORDS)) addSessions(this.sessions, cellValue(cells, at))
-      else if (!prefix?.length && !withoutFiles && keyBeginsWith(cells, at, FILE_KEY_PREFIX)) {
+      else if (restores === 'files' && wantsFiles && keyBeginsWith(cells, at, FILE_KEY_PREFIX)) {
         const order = orderOfFileCell(cells, at)
         if (order !== undefined) this.defer(order, cells, at)
       }
@@ -132,7 +134,7 @@ class ContentsReader {
     }
     if (prefix !== undefined && !hasPrefix(cells, at, prefix)) return false
     if (isExpired(cells, at, nowMs)) {
-      if (leftOut !== undefined && !isSqlMark(new CellKey(cells, at))) leftOut.expired += 1
+      if (leftOut !== undefined && !isSqlMark(cells, at)) leftOut.expired += 1
     } else if (isSerial(cells, at) && serialStateOf(cells, at).owner === 'lease') {
       if (leftOut !== undefined) leftOut.leased += 1
     } else if (cellKind(cells, at) === HEADER_KIND) this.defer(orderOfHeader(cells, at), cells, at)
@@ -205,8 +207,9 @@ class ContentsReader {
 }
 
 /** Its user has deleted the key, so nothing of the user's is left out with it. */
-function isSqlMark(saved: SavedKey): boolean {
-  return isSqlKey(saved.key) && isSqlDeletion(saved)
+function isSqlMark(cells: Buffer, at: number): boolean {
+  const [kind, expiryMs] = [cellKind(cells, at), cellExpiryMs(cells, at)]
+  return isDeletedRow(cellKey(cells, at), { kind, bytes: cellValue(cells, at), expiryMs })
 }
 
 function hasFence(cells: Buffer, at: number): boolean {

@@ -7,7 +7,7 @@ import {
   inKeyspace,
   isExpired,
   isSerial,
-  OWN_KEY_PREFIX,
+  kindOfCell,
   serialStateOf,
 } from '@cassiopeia/protocol'
 import type { CellSource } from '../cells/cell-source'
@@ -69,7 +69,7 @@ export async function* readKeys(
       const found: (SavedKey[] | Buffer)[] = []
       const cells = page.cells.subarray(offsetAfter(page, afterKey, partitionBits))
       await visitLiveCells(cells, locks, (cell, at) => {
-        if (hasPrefix(cell, at, OWN_KEY_PREFIX) || isExpired(cell, at, nowMs)) return
+        if (!kindOfCell(cell, at).isExported || isExpired(cell, at, nowMs)) return
         if (prefix !== undefined && !hasPrefix(cell, at, prefix)) return
         const last = found.at(-1)
         if (cellKind(cell, at) === HEADER_KIND || hasInheritedFence(cell, at))

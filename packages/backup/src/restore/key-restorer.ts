@@ -1,13 +1,16 @@
 import type { Entry, StoredValue, WriteOptions, WriteReceipt } from '@cassiopeia/client'
 import {
   abbreviate,
+  beginsWith,
   CassioError,
+  isDeletedRow,
   type SerialCondition,
+  SQL_KEY_PREFIX,
+  SQL_SCHEMA_KEY,
   ValueKind,
   valueBytesMax,
 } from '@cassiopeia/protocol'
 import type { CollectionPart, KeyFacts } from '../contents/contents'
-import { isSqlDeletion, isSqlKey, SQL_SCHEMA_KEY } from '../contents/sql-deletions'
 import { CollectionDigest } from '../copy/collection-digest'
 import { digestOfKey, readEntry, StagedWrite } from '../copy/collection-pages'
 import type { Change, Mode } from './changes'
@@ -147,7 +150,7 @@ export class KeyRestorer {
     const { request } = this.target
     const { isBlind, onlyMissing } = this.mode
     if (isBlind) return { change: 'added' }
-    if (onlyMissing && !isSqlKey(key)) {
+    if (onlyMissing && !beginsWith(key, 0, key.length, SQL_KEY_PREFIX)) {
       return { change: (await client.has(key, request)) ? 'unchanged' : 'added' }
     }
     const found = await readEntry(client, key, request).catch(ifDamaged)
@@ -156,7 +159,9 @@ export class KeyRestorer {
     if (entry && isSame(entry, value, expiresAtMs)) return { change: 'unchanged' }
     if (!onlyMissing) return { change: 'changed' }
     if (key.equals(SQL_SCHEMA_KEY)) this.onOtherSchema()
-    return entry && isSqlDeletion(entry)
+    if (entry === undefined) return { change: 'unchanged' }
+    const { kind, bytes } = entry.value as StoredValue
+    return isDeletedRow(key, { kind: ValueKind[kind], bytes, expiryMs: entry.expiresAtMs ?? 0 })
       ? { change: 'added', ifStamp: entry.stamp }
       : { change: 'unchanged' }
   }

@@ -8,7 +8,7 @@ import { ContentsWriter } from './contents-writer'
 import type { Position, Progress } from './restore-record'
 import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { SavedNames } from './saved-names'
-import { type Target, withoutOwn } from './target'
+import { onlyRestored, type Target } from './target'
 
 /** The deletion of a file takes transactions, and deletes its chunks side by side. */
 const FILE_REMOVALS_MAX = 16
@@ -82,7 +82,7 @@ export class RestorePass {
     for (const { client, guard, found, isLacking } of keyspaces.all.values()) {
       if (found === undefined || isLacking) continue
       const others = names.others(target.keys(prefix, client), found.id)
-      await this.deleteAll('keys', withoutOwn(others), async (key) =>
+      await this.deleteAll('keys', onlyRestored(others), async (key) =>
         isDry ? !(await guard.isLeased(key)) : guard.del(key),
       )
     }

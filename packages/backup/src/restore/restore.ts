@@ -38,7 +38,7 @@ import { formatPosition, ProgressReporter, parsePosition, sendReport } from './r
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
 import { SavedNames } from './saved-names'
 import { accessOf, countUsers, grantCreated, knownUsers, restoreUsers } from './saved-users'
-import { type RestorePorts, Target, type TargetOptions, withoutOwn } from './target'
+import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './target'
 
 /**
  * Restores a point by ordinary writes with new stamps, so the target's size does not matter.
@@ -338,7 +338,7 @@ class RestoreRun {
       const found = await Promise.all(batch.splice(0).map(inspect))
       return found.some(({ isLeased, isMissing }) => !isLeased && !isMissing)
     }
-    for await (const key of withoutOwn(target.keys(NO_PREFIX, client))) {
+    for await (const key of onlyRestored(target.keys(NO_PREFIX, client))) {
       if (!isRoot) return true
       if (batch.push(key) === INSPECTED_KEYS_MAX && (await hasUnleased())) return true
     }

@@ -1,6 +1,6 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
-import { CassioError, isTransient, OWN_KEY_PREFIX, type PassTimeAnswer } from '@cassiopeia/protocol'
+import { CassioError, isTransient, kindOfKey, type PassTimeAnswer } from '@cassiopeia/protocol'
 import { type Control, controlOf } from '../common/control'
 import { retried } from '../copy/retried'
 
@@ -103,9 +103,7 @@ export class Target {
   }
 }
 
-/** Leaves out the cluster's own keys. A restore never deletes them, and they are not data. */
-export async function* withoutOwn(keys: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
-  for await (const key of keys) {
-    if (!OWN_KEY_PREFIX.equals(key.subarray(0, OWN_KEY_PREFIX.length))) yield key
-  }
+/** Leaves out the kinds of keys that a restore does not write, because it must not delete them. */
+export async function* onlyRestored(keys: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+  for await (const key of keys) if (kindOfKey(key).restores === 'keys') yield key
 }

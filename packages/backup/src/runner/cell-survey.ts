@@ -8,6 +8,7 @@ import {
   isInBucket,
 } from '@cassiopeia/files'
 import {
+  beginsWith,
   CassioError,
   CELL_HEADER_BYTES,
   cellKey,
@@ -15,6 +16,7 @@ import {
   cellSize,
   cellValue,
   FILE_KEY_PREFIX,
+  keyBeginsWith,
   valueBytesMax,
 } from '@cassiopeia/protocol'
 import type { CellPage } from '../cells/cell-source'
@@ -60,7 +62,7 @@ export class CellSurvey {
     for (let at = 0; at < cells.length; ) {
       const size = cellSize(cells, at)
       this.cellCount += 1
-      if (cells[at + CELL_HEADER_BYTES] === FILE_KEY_PREFIX[0] && isFileKey(cellKey(cells, at))) {
+      if (keyBeginsWith(cells, at, FILE_KEY_PREFIX)) {
         this.addFileKey(cellKey(cells, at), cellValue(cells, at))
       } else if (size - CELL_HEADER_BYTES > this.valueBytesMax) {
         const { length } = cellValue(cells, at)
@@ -73,13 +75,14 @@ export class CellSurvey {
 
   /** @param value Empty for a deletion. */
   private addFileKey(key: Buffer, value: Buffer): void {
-    if (key.length === COPIES_PREFIX.length + ID_BYTES && startsWith(key, COPIES_PREFIX)) {
+    const hasForm = (prefix: Buffer, restBytes: number) =>
+      key.length === prefix.length + restBytes && beginsWith(key, 0, key.length, prefix)
+    if (hasForm(COPIES_PREFIX, ID_BYTES)) {
       const upload = key.toString('hex', COPIES_PREFIX.length)
       const copy = decodedOrUndefined(decodeCopy, value)
       this.copies.set(upload, [...(this.copies.get(upload) ?? []), copy])
     }
-    const isRecord =
-      key.length === FILES_PREFIX.length + SHA256_BYTES && startsWith(key, FILES_PREFIX)
+    const isRecord = hasForm(FILES_PREFIX, SHA256_BYTES)
     const record = isRecord ? decodedOrUndefined(decodeFile, value) : undefined
     if (record === undefined || record.upload.length === 0) return
     const { size, chunkBytes } = record
@@ -101,12 +104,4 @@ function decodedOrUndefined<Decoded>(
     if (error instanceof CassioError && error.code === 'CASSIO_CORRUPT') return undefined
     throw error
   }
-}
-
-function isFileKey(key: Buffer): boolean {
-  return startsWith(key, FILE_KEY_PREFIX)
-}
-
-function startsWith(key: Buffer, prefix: Buffer): boolean {
-  return prefix.equals(key.subarray(0, prefix.length))
 }

@@ -80,7 +80,7 @@ test('users: a new cluster has one of them: it is named, and gets its grants in 
 test("SQL: its expired marks are not the user's keys, and --missing names a schema that it keeps", async () => {
   await using site = await Site.start(8, {})
   const { client } = site
-  const mark = new StoredValue('messagePack', pack({ '': [] }))
+  const mark = new StoredValue('messagePack', pack({ '': [Buffer.alloc(8), 0, []] }))
   await site.run(client.set('sql/t/1', mark, { ttlMs: 1_000 }))
   await site.run(client.set('session', 's', { ttlMs: 1_000 }))
   await site.run(client.set('sql/.schema', 'with the table'))
@@ -89,6 +89,16 @@ test("SQL: its expired marks are not the user's keys, and --missing names a sche
   await site.cluster.advance(2_000)
   const { leftOut } = (await site.restore({ onlyMissing: true })).changes
   expect(leftOut).toMatchObject({ expired: 1, sqlSchemas: ['default'] })
+})
+
+test("SQL: --missing keeps a user's value that only resembles the mark of a deleted row", async () => {
+  await using site = await Site.start(8, {})
+  const { client } = site
+  await site.run(client.set('sql/t/1', 'saved'))
+  await site.backUp()
+  await site.run(client.set('sql/t/1', { '': ['newer'] }, { ttlMs: 60_000 }))
+  await site.restore({ onlyMissing: true })
+  expect(await site.run(client.get('sql/t/1'))).toEqual({ '': ['newer'] })
 })
 
 test.each([

@@ -1,4 +1,4 @@
-import type { LockLine, LockLineEntry } from '@cassiopeia/protocol'
+import { KEY_KINDS, type LockLine, type LockLineEntry } from '@cassiopeia/protocol'
 import { useState } from 'preact/hooks'
 import type { KeyEntry } from '../api/browse'
 import { escapeKey, type KeyName, showKey } from '../api/key-name'
@@ -66,7 +66,9 @@ interface LocksProps {
 /** No index lists the locks, so they are searched among all keys, and not refreshed by a timer. */
 function Locks({ prefix, round, onKey }: LocksProps) {
   const keyspace = useKeyspace()
-  const except = systemPrefixesBelow(keyspace, prefix).filter((each) => each === 'sql/')
+  const except = systemPrefixesBelow(keyspace, prefix).filter(
+    (each) => each === KEY_KINDS.sql.prefix,
+  )
   const pages = useKeyPages({ keyspace, prefix, type: 'lock', except }, 'key', 'lock', [round])
   return (
     <section aria-labelledby="locks-title" aria-busy={pages.isRunning}>

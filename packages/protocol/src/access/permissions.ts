@@ -1,12 +1,14 @@
+import { RESERVED_BYTE } from '../cells/key-kinds'
 import {
-  COPY_KEY_PREFIX,
-  FILE_KEY_PREFIX,
-  HISTORY_KEY_PREFIX,
-  OWN_KEY_PREFIX,
-} from '../cells/hidden-keys'
-import { isKeyspaceKey, KEYSPACE_PREFIX_BYTES, keyspaceIdOfKey } from '../cells/keyspace-keys'
+  inKeyspace,
+  KEYSPACE_PREFIX_BYTES,
+  keyspaceIdOfKey,
+  withoutKeyspace,
+} from '../cells/keyspace-keys'
+import { kindOfKey, OWN_KEY_PREFIX } from '../cells/kind-of-key'
+import { beginsWith } from '../common/bytes'
 import type { Category, GrantKind, User } from './cluster-access'
-import { beginsWith, PrefixSet } from './prefix-set'
+import { PrefixSet } from './prefix-set'
 
 /** Permissions that do not depend on a key. */
 export type Ability = 'read-files' | 'write-files' | 'metrics' | 'members' | 'users' | 'backup'
@@ -52,9 +54,7 @@ const EVERY = PrefixSet.ALL.prefixes
  * `read` and `write` concern the default keyspace. A key in another one is judged without its first
  * 18 bytes, by the permissions for that keyspace's id.
  *
- * No grant of keys covers the cluster's own keys. Those of files need the abilities for files, and
- * the history of backups needs 'backup'. All others are for the root user alone. So is writing a
- * key with `COPY_KEY_PREFIX`.
+ * `KEY_KINDS` says which grants cover the cluster's own keys.
  */
 export class Permissions {
   static readonly NONE = new Permissions(NOTHING)
@@ -162,27 +162,22 @@ export class Permissions {
 
   /** Whether the key in these bytes may be read. */
   mayRead(bytes: Uint8Array, from = 0, to = bytes.length): boolean {
-    return this.isRoot || this.covers(this.read, 'read-files', bytes, from, to)
+    return this.isRoot || this.covers(false, bytes, from, to)
   }
 
   mayWrite(bytes: Uint8Array, from = 0, to = bytes.length): boolean {
-    return this.isRoot || this.covers(this.write, 'write-files', bytes, from, to)
+    return this.isRoot || this.covers(true, bytes, from, to)
   }
 
   /** The readable keys that begin with `prefix`. Scans and watches are limited to these. */
   readableWithin(prefix: Buffer): PrefixSet {
-    if (!this.isRoot && isKeyspaceKey(prefix)) {
-      const start = prefix.subarray(0, KEYSPACE_PREFIX_BYTES)
-      const own = this.inKeyspace(keyspaceIdOfKey(prefix))
-      const { prefixes } = own.read.within(prefix.subarray(KEYSPACE_PREFIX_BYTES))
-      const granted = prefixes.filter((each) => !isOwnKey(each))
-      return new PrefixSet(granted.map((each) => Buffer.concat([start, each])))
+    if (this.isRoot || kindOfKey(prefix).grants !== 'prefix') {
+      return this.mayRead(prefix) ? new PrefixSet([prefix]) : PrefixSet.NONE
     }
-    if (!this.isRoot && !isOwnKey(prefix)) {
-      const { prefixes } = this.read.within(prefix)
-      return new PrefixSet(prefixes.filter((each) => !isOwnKey(each)))
-    }
-    return this.mayRead(prefix) ? new PrefixSet([prefix]) : PrefixSet.NONE
+    const id = keyspaceIdOfKey(prefix)
+    const { prefixes } = this.inKeyspace(id).read.within(withoutKeyspace(prefix))
+    const granted = prefixes.filter((each) => !beginsWith(each, 0, each.length, OWN_KEY_PREFIX))
+    return new PrefixSet(granted.map((each) => inKeyspace(id, each)))
   }
 
   /** These permissions without everything that changes something. */
@@ -222,26 +217,28 @@ export class Permissions {
     })
   }
 
-  private covers(
-    keys: PrefixSet,
-    ofFiles: Ability,
-    bytes: Uint8Array,
-    from: number,
-    to: number,
-  ): boolean {
-    if (!beginsWith(bytes, from, to, OWN_KEY_PREFIX)) return keys.has(bytes, from, to)
-    if (isKeyspaceKey(bytes, from, to)) {
-      const own = this.inKeyspace(keyspaceIdOfKey(bytes, from, to))
-      const start = from + KEYSPACE_PREFIX_BYTES
-      if (beginsWith(bytes, start, to, OWN_KEY_PREFIX)) return false
-      return (keys === this.read ? own.read : own.write).has(bytes, start, to)
-    }
-    if (beginsWith(bytes, from, to, HISTORY_KEY_PREFIX)) return this.has('backup')
-    if (ofFiles === 'write-files' && beginsWith(bytes, from, to, COPY_KEY_PREFIX)) return false
-    return beginsWith(bytes, from, to, FILE_KEY_PREFIX) && this.has(ofFiles)
+  private covers(isWrite: boolean, bytes: Uint8Array, from: number, to: number): boolean {
+    if (bytes[from] !== RESERVED_BYTE)
+      return (isWrite ? this.write : this.read).has(bytes, from, to)
+    const needed = neededForKey(isWrite, bytes, from, to)
+    if (needed !== 'prefix') return needed !== 'root' && this.has(needed)
+    const id = keyspaceIdOfKey(bytes, from, to)
+    const { read, write } = this.inKeyspace(id)
+    return (isWrite ? write : read).has(bytes, id === 0 ? from : from + KEYSPACE_PREFIX_BYTES, to)
   }
 }
 
-function isOwnKey(key: Buffer): boolean {
-  return beginsWith(key, 0, key.length, OWN_KEY_PREFIX)
+/** Returns what a caller needs to read or write a key. 'prefix' is a grant for the key's prefix. */
+export function neededForKey(
+  isWrite: boolean,
+  bytes: Uint8Array,
+  from = 0,
+  to: number = bytes.length,
+): 'prefix' | 'root' | Ability {
+  const { grants } = kindOfKey(bytes, from, to)
+  if (grants === 'prefix') return grants
+  // Abilities hold only in the default keyspace.
+  if (keyspaceIdOfKey(bytes, from, to) !== 0) return 'root'
+  if (grants === 'files') return isWrite ? 'write-files' : 'read-files'
+  return grants === 'read-files' && isWrite ? 'root' : grants
 }

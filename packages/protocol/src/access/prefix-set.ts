@@ -1,3 +1,5 @@
+import { beginsWith } from '../common/bytes'
+
 /** The byte strings that begin with one of several prefixes. Immutable. */
 export class PrefixSet {
   static readonly NONE = new PrefixSet([])
@@ -36,11 +38,4 @@ export class PrefixSet {
     if (this.has(prefix, 0, prefix.length)) return new PrefixSet([prefix])
     return new PrefixSet(this.prefixes.filter((each) => beginsWith(each, 0, each.length, prefix)))
   }
-}
-
-/** Whether the bytes from `from` up to `to` begin with `prefix`. */
-export function beginsWith(bytes: Uint8Array, from: number, to: number, prefix: Buffer): boolean {
-  if (to - from < prefix.length) return false
-  for (let i = 0; i < prefix.length; i += 1) if (bytes[from + i] !== prefix[i]) return false
-  return true
 }

@@ -1,5 +1,6 @@
 import { readUint32 } from '../common/bytes'
 import { CassioError } from '../common/errors'
+import { KEY_KINDS, RESERVED_BYTE } from './key-kinds'
 import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
 
 /**
@@ -8,7 +9,7 @@ import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
  *
  *  0  14 B  `COLOCATED_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
  * 14  u32   the id of the keyspace
- * 18  u32   table; 0 for the elements of collections
+ * 18  u32   table, which gives the kind of the key: see `KEY_KINDS`
  * 22  u32   token: its highest `partitionBits` bits are the partition within the keyspace
  * 26        the rest of the key
  *
@@ -17,15 +18,14 @@ import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
  *
  * @see docs/internals/formats/collections.md
  */
-export const COLOCATED_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-g', 'latin1')
+export const COLOCATED_KEY_PREFIX: Buffer = Buffer.from(KEY_KINDS.element.prefix, 'latin1')
+export const COLOCATED_TABLE_AT = 18
 export const COLOCATED_TOKEN_AT = 22
 export const COLOCATED_REST_AT = 26
 
-const FIRST_BYTE = 0xff
-
 /** Whether `bytes[from..to)` is a colocated key. Nearly all other keys cost one comparison. */
 export function isColocatedKey(bytes: Uint8Array, from = 0, to: number = bytes.length): boolean {
-  if (bytes[from] !== FIRST_BYTE || to - from < COLOCATED_REST_AT) return false
+  if (bytes[from] !== RESERVED_BYTE || to - from < COLOCATED_REST_AT) return false
   const { length } = COLOCATED_KEY_PREFIX
   for (let i = 1; i < length; i += 1) if (bytes[from + i] !== COLOCATED_KEY_PREFIX[i]) return false
   return bytes[from + length] === 0 || keyspaceIdOfKey(bytes, from, to) !== 0

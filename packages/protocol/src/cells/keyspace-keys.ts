@@ -1,4 +1,5 @@
 import { readUint32 } from '../common/bytes'
+import { RESERVED_BYTE, RESERVED_PREFIX } from './key-kinds'
 
 /**
  * The keys of keyspace 0 are stored as users give them. Those of any other keyspace begin with 18
@@ -16,7 +17,7 @@ import { readUint32 } from '../common/bytes'
  *
  * @see docs/internals/keyspaces.md
  */
-export const KEYSPACE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-k', 'latin1')
+export const KEYSPACE_KEY_PREFIX: Buffer = Buffer.from(`${RESERVED_PREFIX}k`, 'latin1')
 export const KEYSPACE_ID_AT = 14
 export const KEYSPACE_PREFIX_BYTES = 18
 /** The most keyspaces of a cluster, with keyspace 0. */
@@ -24,7 +25,6 @@ export const KEYSPACES_MAX = 64
 /** The highest count in an id. It keeps the id's first byte below those of printable text. */
 export const KEYSPACE_COUNT_MAX = 2 ** 21 - 1
 
-const FIRST_BYTE = 0xff
 const KIND_AT = KEYSPACE_ID_AT - 1
 const KEYSPACE_KIND = 'k'.charCodeAt(0)
 const COLOCATED_KIND = 'g'.charCodeAt(0)
@@ -72,7 +72,7 @@ export function keyspacePrefix(id: number): Buffer {
  * a colocated key. Nearly all keys of keyspace 0 cost one comparison.
  */
 export function keyspaceIdOfKey(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
-  if (bytes[from] !== FIRST_BYTE || to - from < KEYSPACE_PREFIX_BYTES) return 0
+  if (bytes[from] !== RESERVED_BYTE || to - from < KEYSPACE_PREFIX_BYTES) return 0
   for (let i = 1; i < KIND_AT; i += 1) if (bytes[from + i] !== KEYSPACE_KEY_PREFIX[i]) return 0
   const kind = bytes[from + KIND_AT]
   const hasId = kind === KEYSPACE_KIND || (kind === COLOCATED_KIND && to - from >= COLOCATED_BYTES)

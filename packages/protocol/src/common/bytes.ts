@@ -68,3 +68,10 @@ export function copyBytes(
   }
   for (; i < to; i += 1) target[i + by] = source[i]!
 }
+
+/** Whether the bytes from `from` up to `to` begin with `prefix`. */
+export function beginsWith(bytes: Uint8Array, from: number, to: number, prefix: Buffer): boolean {
+  if (to - from < prefix.length) return false
+  for (let i = 0; i < prefix.length; i += 1) if (bytes[from + i] !== prefix[i]) return false
+  return true
+}

@@ -1,8 +1,8 @@
 import { ValueKind } from '../cells/cell'
-import { withoutKeyspace } from '../cells/keyspace-keys'
+import { SQL_KEY_PREFIX } from '../cells/kind-of-key'
+import { beginsWith } from '../common/bytes'
 import type { StoredValue } from './value'
 
-const SQL_PREFIX = Buffer.from('sql/')
 /** MessagePack: a map whose only field has no name, and is a list of 3 that begins with 8 bytes. */
 const MARK_ONLY = Buffer.of(0x81, 0xa0, 0x93, 0xc4, 0x08)
 
@@ -12,9 +12,7 @@ const MARK_ONLY = Buffer.of(0x81, 0xa0, 0x93, 0xc4, 0x08)
  */
 export function isDeletedRow(key: Buffer, { kind, bytes, expiryMs }: StoredValue): boolean {
   if (kind !== ValueKind.messagePack || expiryMs === 0) return false
-  return beginsWith(bytes, MARK_ONLY) && beginsWith(withoutKeyspace(key), SQL_PREFIX)
-}
-
-function beginsWith(bytes: Buffer, prefix: Buffer): boolean {
-  return prefix.equals(bytes.subarray(0, prefix.length))
+  return (
+    beginsWith(bytes, 0, bytes.length, MARK_ONLY) && beginsWith(key, 0, key.length, SQL_KEY_PREFIX)
+  )
 }

@@ -1,7 +1,7 @@
 import { type Cut, readKeys, type Scratch } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
-import { type CassioError, DEFAULT_KEYSPACE, keyspaceByName } from '@cassiopeia/protocol'
+import { type CassioError, DEFAULT_KEYSPACE, keyspaceByName, kindOfKey } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
 import { endsKey, keyBytes, type StoredEntry } from '../formats/lines'
 import { collectionLines } from './collection-lines'
@@ -126,6 +126,7 @@ export class ClusterSource implements ExportSource {
       ...(after === undefined ? {} : { after: Buffer.from(after, 'base64') }),
     })
     for await (const entry of entries) {
+      if (!kindOfKey(entry.key).isExported) continue
       if (entry.collection !== undefined) {
         for await (const line of collectionLines(client, entry.key, request, retryPolicy)) {
           yield batchOf(line)

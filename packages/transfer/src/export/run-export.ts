@@ -102,7 +102,7 @@ export function exportPoint(
   const { scratch, nowMs = point.takenAtMs, keyspaceId = 0 } = options
   const prefix = options.prefix === undefined ? undefined : keyBytes(options.prefix)
   const batches = (after: string | undefined) => {
-    const parts = readContents(point, scratch, { nowMs, keyspaceId, prefix, after })
+    const parts = readContents(point, scratch, { nowMs, keyspaceId, prefix, after, isExport: true })
     return savedBatches(parts, ({ position }) => position, options.onDamaged)
   }
   const header = headerAt(options.header, point.takenAtMs)

@@ -1,5 +1,5 @@
 import { processClock } from '@cassiopeia/env'
-import { CassioError, ERROR_CODES, invalid } from '@cassiopeia/protocol'
+import { CassioError, ERROR_CODES, invalid, KEY_KINDS } from '@cassiopeia/protocol'
 import {
   type CheckpointFile,
   type Difference,
@@ -52,10 +52,11 @@ function checkFlags(input: VerbInput, path: string): void {
  */
 async function refuseRowsAsKeys({ input, client }: VerbCall, prefix: string): Promise<void> {
   const key = input.text('key')?.toLowerCase()
-  if (!prefix.startsWith('sql/') || key === undefined || input.flag('value')) return
+  const ofSql = KEY_KINDS.sql.prefix
+  if (!prefix.startsWith(ofSql) || key === undefined || input.flag('value')) return
   // Nodes without SQL have no tables.
   const schema = await client.sql.schema().catch(() => undefined)
-  const table = schema?.tables.find(({ name }) => prefix === `sql/${encodeURIComponent(name)}/`)
+  const table = schema?.tables.find(({ name }) => prefix === `${ofSql}${encodeURIComponent(name)}/`)
   if (!table?.primaryKey.some((column) => column.toLowerCase() === key)) return
   throw invalid(
     `the keys would not be rows of the table ${table.name}`,

@@ -1,16 +1,15 @@
 import {
   type AuditEntry,
   CassioError,
-  COPY_KEY_PREFIX,
   checkNotColocated,
   EVERY_KEYSPACE,
   endOfToken,
-  FILE_KEY_PREFIX,
   isIdOf,
   isKeyspaceKey,
   KEYSPACE_PREFIX_BYTES,
   keyspaceIdOfKey,
   type LoginMethod,
+  neededForKey,
   type PermissionList,
   Permissions,
   type PrefixSet,
@@ -149,9 +148,12 @@ export class Login {
   /** Records a refusal. @param name The key, prefix or channel. @returns the error to throw. */
   refuse(given: Need, what: string, name?: Uint8Array): CassioError {
     if (this.ended !== undefined) return this.ended
-    const isFile = name !== undefined && FILE_KEY_PREFIX.equals(name.subarray(0, FILE_BYTES))
-    const need = isFile ? needOfFileKey(given, name) : given
-    const named = name === undefined || isFile ? {} : this.describe(name)
+    const isOfKey = name !== undefined && ['read', 'write', 'update'].includes(given)
+    const needed = isOfKey ? neededForKey(given !== 'read', name) : 'prefix'
+    const need = needed === 'prefix' ? given : needed
+    // An ability covers all keys of its kind, so the key's name would add nothing.
+    const isNamed = name !== undefined && (needed === 'prefix' || needed === 'root')
+    const named = isNamed ? this.describe(name) : {}
     const { key, keyspace } = named
     this.note('refusal', what, { ...named, need }, 'CASSIO_FORBIDDEN')
     const isToken = this.principal.method === 'token' || this.principal.method === 'http-token'
@@ -216,13 +218,6 @@ export class Login {
       ? `Use a token that is less restricted, or let an administrator type: ${command}`
       : `An administrator can allow it: ${command}`
   }
-}
-
-const FILE_BYTES = FILE_KEY_PREFIX.length
-
-function needOfFileKey(given: Need, key: Uint8Array): Need {
-  if (given === 'read') return 'read-files'
-  return COPY_KEY_PREFIX.equals(key.subarray(0, COPY_KEY_PREFIX.length)) ? 'root' : 'write-files'
 }
 
 export function unauthorized(message: string): CassioError {

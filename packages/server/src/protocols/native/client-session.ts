@@ -35,6 +35,7 @@ import {
   NotFound,
   nameOfRepeat,
   type PackedScanPage,
+  RESERVED_BYTE,
   Request,
   readUint32,
   type ScanPage,
@@ -94,9 +95,6 @@ const LEVEL_BITS = 4
 const GATED_METHODS: ReadonlySet<string> = new Set(['serial', 'transaction', 'touch'])
 /** Calls besides scans whose answer may be as large as a page. */
 const PAGE_METHODS: ReadonlySet<string> = new Set(['items', 'collection-read', 'cut-page'])
-
-/** All hidden keys and those of keyspaces begin with this byte, and text never does. */
-const HIDDEN_FIRST_BYTE = 0xff
 
 const NOTHING = Buffer.alloc(0)
 
@@ -305,7 +303,7 @@ export class ClientSession implements LinkOwner, Requester {
       if (deadlineMs > this.lastDeadlineMs) this.lastDeadlineMs = deadlineMs
       this.open(id, to - from, level)
       const requester =
-        buffer[keyAt] === HIDDEN_FIRST_BYTE
+        buffer[keyAt] === RESERVED_BYTE
           ? chunkRequester(this, this.node, buffer.subarray(keyAt, to), deadlineMs)
           : this
       coordinator.reads.get(requester, id, level, deadlineMs, buffer, keyAt, to, partition, hash)
@@ -321,7 +319,7 @@ export class ClientSession implements LinkOwner, Requester {
     to: number,
   ): boolean {
     try {
-      if (buffer[from] === HIDDEN_FIRST_BYTE) {
+      if (buffer[from] === RESERVED_BYTE) {
         const epoch = readUint32(buffer, requestAt + Request.epoch)
         const refusal = this.renameRefusalOf([keyspaceIdOfKey(buffer, from, to)], epoch)
         if (refusal !== undefined) throw refusal
@@ -407,7 +405,7 @@ export class ClientSession implements LinkOwner, Requester {
     const at = writes.reserve(bytes)
     const cell = writes.reservedBuffer
     copyBytes(buffer, sourceAt, to, cell, at)
-    if (buffer[keyAt] === HIDDEN_FIRST_BYTE) this.addDefaultTtl(cell, at, keyLength)
+    if (buffer[keyAt] === RESERVED_BYTE) this.addDefaultTtl(cell, at, keyLength)
     const isAbsolute = takeAbsoluteFlag(cell, at)
     const fault = cellFault(cell, at, at + bytes) ?? clientFault(cell, at)
     if (fault !== undefined) {

@@ -6,7 +6,7 @@
  * are then applied to the reply. Like any scan, the reply is no snapshot of other clients' changes.
  */
 import { partitionOfKey } from '@cassiopeia/placement'
-import { invariant, KeySet, withoutKeyspace } from '@cassiopeia/protocol'
+import { invariant, KeySet, kindOfKey, withoutKeyspace } from '@cassiopeia/protocol'
 import { NotForwarded } from '../../replication/transactions/forwarding'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../services/keys/transaction-keys'
@@ -193,10 +193,11 @@ class OwnChanges {
     ]
   }
 
-  /** A scan returns only the keys that its client may read. */
+  /** Returns those of the keys that a scan by this client would return. */
   private visible(keys: Iterable<Buffer>): Buffer[] {
     const { permissions } = this.caller.login
     const { prefix } = this.keyspace
-    return [...keys].filter((key) => prefixOf(key).equals(prefix) && permissions.mayRead(key))
+    const scanned = [...keys].filter((key) => kindOfKey(key).scans === 'all')
+    return scanned.filter((key) => prefixOf(key).equals(prefix) && permissions.mayRead(key))
   }
 }

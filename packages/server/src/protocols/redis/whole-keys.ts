@@ -3,6 +3,7 @@ import {
   KEYSPACE_PREFIX_BYTES,
   keyspaceIdOfKey,
   keyspacePrefix,
+  RESERVED_BYTE,
 } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { CommandSpec } from './command'
@@ -14,9 +15,6 @@ import type { Request } from './protocol/plain-request'
  * 18 bytes here, before the request is checked, queued, run or forwarded. Commands therefore know
  * only whole keys, and one that shows a key to its client calls `withoutKeyspace`. Pure.
  */
-
-/** The first byte of all keys that the cluster reserves. */
-const RESERVED = 0xff
 
 /**
  * Returns a command's arguments with whole keys. Every request of a client or a script comes here
@@ -36,7 +34,7 @@ export function withWholeKeys(
 
 function checkKeyNames(keyspace: ClientKeyspace, spec: CommandSpec, args: readonly Buffer[]): void {
   // Finding the keys costs more than looking at the first two bytes of every argument.
-  if (!args.some((arg) => arg[0] === RESERVED && arg[1] === 0)) return
+  if (!args.some((arg) => arg[0] === RESERVED_BYTE && arg[1] === 0)) return
   for (const key of spec.subcommands === undefined ? keysOf(spec, args) : args)
     keyspace.wholeKey(key)
 }

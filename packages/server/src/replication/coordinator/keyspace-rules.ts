@@ -5,12 +5,12 @@ import {
   DEFAULT_EXPIRY,
   EXPIRY_MS_MAX,
   HEADER_KIND,
-  isOwnKey,
   KEYSPACE_PREFIX_BYTES,
   type Keyspace,
   keyLengthError,
   keyspaceIdOfKey,
   keyspaceNumber,
+  kindOfKey,
   noKeyspaceError,
   type StoredValue,
 } from '@cassiopeia/protocol'
@@ -41,9 +41,6 @@ export function epochIn(params: unknown): number | undefined {
 /**
  * Applies the settings of keyspaces to the requests that this node coordinates. Each method takes a
  * key as it is stored, and costs one comparison for nearly all keys of keyspace 0.
- *
- * The cluster's own keys, such as the elements of collections and the records of leases, have
- * neither the time to live nor the quota of their keyspace.
  */
 export class KeyspaceRules {
   /** Returns the size of a keyspace with a quota, as the nodes have last reported it. */
@@ -175,7 +172,7 @@ export class KeyspaceRules {
 
   private ofUserKey(bytes: Uint8Array, from: number, to: number): Keyspace | undefined {
     const id = keyspaceIdOfKey(bytes, from, to)
-    return id === 0 || isOwnKey(bytes, from, to) ? undefined : this.byId(id)
+    return id !== 0 && kindOfKey(bytes, from, to).quotas === 'limit' ? this.byId(id) : undefined
   }
 }
 

@@ -6,10 +6,9 @@ import {
   compareKeyOf,
   compareStamps,
   isExpired,
-  isHiddenCell,
+  isScanned,
   isSerial,
   isTombstone,
-  isTransactionRecord,
   KeyMap,
   type PackedPage,
   packedSize,
@@ -34,7 +33,7 @@ export interface MergeOptions {
   readonly wallMs: number
   readonly limits: PageLimits
   readonly page: CellPacker
-  /** Whether parts of files are wanted. Replicas of earlier releases always send them. */
+  /** See `wantsHiddenKeys`. Replicas may send hidden keys even if they are not wanted. */
   readonly withHidden: boolean
   /** Whether tombstones and expired cells are wanted. */
   readonly withDead?: boolean
@@ -68,7 +67,7 @@ export function mergePages(
     const instead = decided?.get(cellKey(buffer, at).toString('latin1'))
     if (instead !== undefined) [buffer, at] = [instead, 0]
     if (!withDead && (isTombstone(buffer, at) || isExpired(buffer, at, wallMs))) continue
-    if (isTransactionRecord(buffer, at) || (!withHidden && isHiddenCell(buffer, at))) continue
+    if (!isScanned(buffer, at, withHidden)) continue
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
     // Whether a locked cell is deleted or expired is visible only now.
     if (plain && !withDead && (isTombstone(plain, 0) || isExpired(plain, 0, wallMs))) continue
@@ -104,7 +103,7 @@ export function findProposals(
   const merged = new SkippingMerge(cursors)
   for (merged.skipTo(0, NO_KEY); !merged.ended && found.length < countMax; merged.advance()) {
     const { buffer, at, partition } = merged
-    if (!isSerial(buffer, at) || isTransactionRecord(buffer, at)) continue
+    if (!isSerial(buffer, at)) continue
     if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) break
     const key = cellKey(buffer, at)
     let replicas = 0

@@ -9,7 +9,7 @@ import {
   cellWithoutValue,
   type ErrorCode,
   invariant,
-  isHiddenCell,
+  isScanned,
   KeyMap,
   type PackedPage,
   type PackedScanPage,
@@ -266,14 +266,13 @@ export class Scanner {
       const { frontier, decided } = await this.decide(view, asked, pages, deadlineMs)
       const limits = { cells: scan.limit, bytes: this.pageBytes }
       const wallMs = this.ports.wallMs()
-      const withHidden = wantsHiddenKeys(scan)
       const last = mergePages(pages, {
         from: question.from,
         frontier,
         wallMs,
         limits,
         page,
-        withHidden,
+        withHidden: wantsHiddenKeys(scan),
         withDead: scan.withDead,
         dropsValues: asked !== scan,
         decided,
@@ -299,6 +298,7 @@ export class Scanner {
     const withHidden = wantsHiddenKeys(scan)
     const finishedMs = this.ports.wallMs() - ROUND_AGE_MS_MAX
     const open = findProposals(pages, frontier, PROPOSALS_MAX, (cell, at, replicas) => {
+      if (!isScanned(cell, at, withHidden)) return true
       // Pages in the order of keys do not say to which partition a cell belongs.
       const key = cellKey(cell, at)
       const partition = partitionOfKey(key, view.table.partitionBits)
@@ -306,7 +306,6 @@ export class Scanner {
       const { factor, move } = row
       const level = ConsistencyLevel[scan.level]
       if (isWeak(row, level) || avoidsHome(row, level)) return true
-      if (!withHidden && isHiddenCell(cell, at)) return true
       // While a partition moves, a round also needs the next replicas, which a scan does not ask.
       const isFinal = move === undefined || stampMs(cell, at + CELL_STAMP_AT) < finishedMs
       // If one of these replicas is outside the home, the cell is decided anyway.

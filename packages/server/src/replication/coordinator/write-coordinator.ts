@@ -17,6 +17,7 @@ import {
   isTombstone,
   keyHash,
   type NodeCause,
+  RESERVED_BYTE,
   ReplicaAnswer,
   ReplicaOutcome,
   STAMP_BYTES,
@@ -42,8 +43,6 @@ import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
 import { WriteStep } from './write-core'
-
-const KEYSPACE_FIRST_BYTE = 0xff
 
 /** A round is expected for this long after its ballot was made: see `settleStampedWrite`. */
 const PROMISED_ROUND_MS = 500
@@ -233,7 +232,7 @@ export class WriteCoordinator implements WriteSink {
 
   private keyspaceRefusal(cell: Buffer, at: number): CassioError | undefined {
     const from = at + CELL_HEADER_BYTES
-    if (cell[from] !== KEYSPACE_FIRST_BYTE) return undefined
+    if (cell[from] !== RESERVED_BYTE) return undefined
     const to = from + cellKeyLength(cell, at)
     const { keyspaces } = this.shared
     return (

@@ -7,6 +7,7 @@ import {
   FeatureLevel,
   isColocatedKey,
   keyHash,
+  RESERVED_BYTE,
 } from '@cassiopeia/protocol'
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 
@@ -20,8 +21,6 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
  * Only tables store partitions. The store's `PartitionRule` covers the leftovers in a release's
  * log, and a later copy is flushed before it is acknowledged.
  */
-
-const RESERVED_BYTE = 0xff
 
 /** Whether a cell lies in another partition than its key has today. */
 export function isLeftover(cell: Buffer, at: number, partition: number, bits: number): boolean {

@@ -13,16 +13,15 @@ import {
   cellSize,
   cellWithoutValue,
   type ExpiryFilter,
-  FILE_KEY_PREFIX,
   HEADER_KIND,
   HeaderField,
   invariant,
-  isHiddenCell,
   isKeyspaceKey,
   isSerial,
-  isTransactionRecord,
   KEYSPACE_PREFIX_BYTES,
   KeyMap,
+  kindOfCell,
+  kindOfKey,
   momentOf,
   ROUND_BYTES,
   type StampText,
@@ -120,9 +119,9 @@ export class ChangeJournal {
     sink: WriteSink,
     parent?: StampText,
   ): WriteSink {
-    const isOwn = isTransactionRecord(cell, at) || isHiddenCell(cell, at)
-    if (!isOwn && this.expiries?.isActive === true) this.expiries.note(cell, at)
-    if (mode === WriteMode.repair || isOwn) return sink
+    if (!kindOfCell(cell, at).isWatched) return sink
+    if (this.expiries?.isActive === true) this.expiries.note(cell, at)
+    if (mode === WriteMode.repair) return sink
     const recorders = this.recordersOf(cellKey(cell, at))
     if (recorders.length === 0) return sink
     const change = recentChangeIn(cell, at, this.marksOf(mode, cell, at), parent)
@@ -186,7 +185,7 @@ export class ChangeJournal {
 
   /** Whether some node follows the changes of this key. */
   isFollowed(key: Buffer): boolean {
-    return this.recorders.size > 0 && this.recordersOf(key).length > 0
+    return this.recorders.size > 0 && kindOfKey(key).isWatched && this.recordersOf(key).length > 0
   }
 
   /**
@@ -197,7 +196,7 @@ export class ChangeJournal {
     if (!this.isWatched) return
     const noted = new Set<Recorder>()
     for (const cell of cells) {
-      if (isTransactionRecord(cell, 0) || isHiddenCell(cell, 0)) continue
+      if (!kindOfCell(cell, 0).isWatched) continue
       if (this.expiries?.isActive === true) this.expiries.note(cell, 0)
       const key = cellKey(cell, 0)
       const recorders = this.recordersOf(key).filter((each) => !noted.has(each))
@@ -273,13 +272,10 @@ export class ChangeJournal {
     const name = key.toString('latin1')
     const exact = this.recorders.get(`key ${name}`)
     if (exact !== undefined) found.push(exact)
-    const isOfFile = key.subarray(0, FILE_KEY_PREFIX.length).equals(FILE_KEY_PREFIX)
     for (const length of this.prefixLengths) {
       if (length > key.length) break
       // A prefix belongs to keyspace 0 unless it begins with the bytes of another.
       if (length < KEYSPACE_PREFIX_BYTES && isKeyspaceKey(key)) continue
-      // As in scans, the keys of files are hidden unless the prefix asks for them alone.
-      if (isOfFile && length < FILE_KEY_PREFIX.length) continue
       const recorders = this.byPrefix.get(name.slice(0, length))
       if (recorders !== undefined) found.push(...recorders)
     }

@@ -1,13 +1,6 @@
 import { type Clock, sleep, type Timer, type Timers } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import {
-  cellExpiryMs,
-  cellKey,
-  isHiddenCell,
-  isTombstone,
-  isTransactionRecord,
-  keyHash,
-} from '@cassiopeia/protocol'
+import { cellExpiryMs, cellKey, isTombstone, keyHash, kindOfCell } from '@cassiopeia/protocol'
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { usedBlocks } from '../../cluster/topology/keyspace-blocks'
@@ -176,7 +169,7 @@ export class ExpiryWatch {
       (cell, at, found) => {
         const expiryMs = cellExpiryMs(cell, at)
         const isWanted = expiryMs >= sinceMs && !isTombstone(cell, at)
-        if (isWanted && !isTransactionRecord(cell, at) && !isHiddenCell(cell, at)) {
+        if (isWanted && kindOfCell(cell, at).isWatched) {
           this.upcoming.add(cellKey(cell, at), expiryMs)
         }
         seen += 1

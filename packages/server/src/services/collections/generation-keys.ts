@@ -1,10 +1,12 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
+  afterPrefix,
   COLOCATED_KEY_PREFIX,
   COLOCATED_REST_AT,
   COLOCATED_TOKEN_AT,
   colocatedKey,
   HeaderField,
+  RESERVED_BYTE,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 
@@ -19,13 +21,13 @@ const LOWEST_ELEMENT = Buffer.of(1)
 /** The colocated keys of all keyspaces. */
 export const COLOCATED_KEYS: { readonly lower: Buffer; readonly upper: Buffer } = Object.freeze({
   lower: COLOCATED_KEY_PREFIX,
-  upper: keyAbove(COLOCATED_KEY_PREFIX),
+  upper: afterPrefix(COLOCATED_KEY_PREFIX)!,
 })
 
 /** Returns the range with the keys of all generations of a keyspace. */
 export function generationKeysIn(keyspaceId: number): { lower: Buffer; upper: Buffer } {
   const table = colocatedKey(0, Buffer.alloc(0), keyspaceId).subarray(0, COLOCATED_TOKEN_AT)
-  return { lower: table, upper: keyAbove(table) }
+  return { lower: table, upper: afterPrefix(table)! }
 }
 
 export function prefixOf(header: Buffer, keyspaceId = 0): GenerationPrefix {
@@ -53,7 +55,7 @@ export function firstKeyOf(prefix: GenerationPrefix): Buffer {
 
 /** Whether the key at `bytes[at]` may be that of a first cell or mark. Quick, but not exact. */
 export function mayBeFirstKey(bytes: Buffer, at: number, length: number): boolean {
-  const isColocated = bytes[at] === COLOCATED_KEY_PREFIX[0] && length > PREFIX_BYTES
+  const isColocated = bytes[at] === RESERVED_BYTE && length > PREFIX_BYTES
   return isColocated && bytes[at + PREFIX_BYTES] === FIRST_NAME[0]
 }
 
@@ -63,13 +65,5 @@ export function markKeyOf(prefix: GenerationPrefix): Buffer {
 }
 
 export function elementKeysOf(prefix: GenerationPrefix): { lower: Buffer; upper: Buffer } {
-  return { lower: Buffer.concat([prefix, LOWEST_ELEMENT]), upper: keyAbove(prefix) }
-}
-
-/** Returns the lowest key above all keys that begin with `prefix`. */
-export function keyAbove(prefix: Buffer): Buffer {
-  const last = prefix.findLastIndex((byte) => byte !== 0xff)
-  const above = Buffer.from(prefix.subarray(0, last + 1))
-  above[last]! += 1
-  return above
+  return { lower: Buffer.concat([prefix, LOWEST_ELEMENT]), upper: afterPrefix(prefix)! }
 }

@@ -1,10 +1,16 @@
-import { cellKey, cellSize, cellValue, isTombstone, keyHash } from '@cassiopeia/protocol'
+import {
+  afterPrefix,
+  cellKey,
+  cellSize,
+  cellValue,
+  isTombstone,
+  keyHash,
+} from '@cassiopeia/protocol'
 import type { CellStore, RangePage } from '@cassiopeia/storage'
 import {
   firstKeyOf,
   type GenerationPrefix,
   generationKeysIn,
-  keyAbove,
   markKeyOf,
   PREFIX_BYTES,
 } from './generation-keys'
@@ -37,7 +43,7 @@ export class LocalGenerations {
       const key = isLiveCellOf(firstKey, cell) ? cellValue(cell!, 0) : undefined
       const mark = [first, second].find((each) => isLiveCellOf(markKeyOf(prefix), each))
       yield { prefix, key: key?.length === 0 ? undefined : key, mark }
-      lower = keyAbove(prefix)
+      lower = afterPrefix(prefix)!
     }
   }
 

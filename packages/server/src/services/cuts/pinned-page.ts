@@ -1,7 +1,6 @@
 import { CHUNK_KEYS, isFileContent } from '@cassiopeia/files'
 import {
   afterPrefix,
-  CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   CellPacker,
   type CutPageParams,
@@ -10,7 +9,8 @@ import {
   cellSize,
   hiddenKeysOf,
   inKeyspace,
-  isTransactionRecord,
+  KEY_KINDS,
+  kindOfCell,
   type PackedPage,
   RECORD_KEY_PREFIX,
   stampMs,
@@ -21,8 +21,6 @@ import { isLeftover } from '../../replication/replica/reserved-keys'
 
 /** A page ends after it has left out this many cells, so that an increment's pages come in time. */
 export const SKIPPED_CELLS_MAX = 200_000
-/** The cluster's own keys begin with this byte. */
-const OWN_KEY_BYTE = 0xff
 /** Tells the packer to take the memory of a whole page as soon as the page is not tiny. */
 const MANY_CELLS = 1_000_000
 
@@ -40,9 +38,7 @@ export async function readPinnedPage(
   let last = -1
   let skipped = 0
   await pin.scanRange(rangeOf(call), aboveMs, (cell, at, partition) => {
-    const isOwn = cell[at + CELL_HEADER_BYTES] === OWN_KEY_BYTE
-    const isUnwanted =
-      isOwn && (!wantsOwn(call, cell, at) || isLeftover(cell, at, partition, partitionBits))
+    const isUnwanted = !isSelected(call, cell, at) || isLeftover(cell, at, partition, partitionBits)
     if (isUnwanted || stampMs(cell, at + CELL_STAMP_AT) <= aboveMs) {
       skipped += 1
       if (skipped < skippedMax) return Visit.next
@@ -73,7 +69,9 @@ function rangeOf(call: CutPageParams): ScanRange {
   return { partitions, afterKey, lower: prefix, upper: prefix && afterPrefix(prefix), except }
 }
 
-function wantsOwn(selection: CutSelection, cell: Buffer, at: number): boolean {
-  if (isTransactionRecord(cell, at)) return selection.records
-  return !selection.records && !(selection.withoutFileContent && isFileContent(cellKey(cell, at)))
+function isSelected(selection: CutSelection, cell: Buffer, at: number): boolean {
+  const kind = kindOfCell(cell, at)
+  if (kind.backups !== (selection.records ? 'records' : 'cells')) return false
+  const mayBeContent = selection.withoutFileContent === true && kind === KEY_KINDS.file
+  return !(mayBeContent && isFileContent(cellKey(cell, at)))
 }

@@ -5,7 +5,7 @@ import {
   ITEMS_TYPE_AT,
   invariant,
   isKeyspaceKey,
-  isOwnKey,
+  kindOfKey,
   type StoredValue,
   ValueKind,
 } from '@cassiopeia/protocol'
@@ -68,7 +68,7 @@ export class NextValues {
     replaced: StoredValue | undefined,
   ): StoredValue {
     // A collection that was built under a hidden key is new to users.
-    if (isOwnKey(from)) this.parts.keyspaces.checkGrowth(to, value, replaced)
+    if (kindOfKey(from).quotas !== 'limit') this.parts.keyspaces.checkGrowth(to, value, replaced)
     return new HeaderValue(headerOf(value, from), this.parts.keyspaces.expiryOf(to, value.expiryMs))
   }
 

@@ -162,7 +162,7 @@ export class TransactionKeys implements AtomicKeys {
 
   private change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): void {
     const isNew = this.view.change(key, next, name)
-    // No client waits for a colocated key, and KEYS in a script must not list one.
+    // No client can name a colocated key, so none waits for one.
     if (isColocatedKey(key)) return
     if (isNew && !this.changed.has(name)) this.newKeys.push(key)
     this.changed.set(name, key)

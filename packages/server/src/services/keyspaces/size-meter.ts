@@ -6,9 +6,9 @@ import {
   cellSize,
   isExpired,
   isTombstone,
-  isTransactionRecord,
   KEYSPACE_PREFIX_BYTES,
   keyspaceNumber,
+  kindOfCell,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -107,7 +107,7 @@ export class SizeMeter {
       const size = cellSize(cell, at)
       bytes += size
       const isLive = !isTombstone(cell, at) && !isExpired(cell, at, wallMs)
-      if (!isLive || isTransactionRecord(cell, at)) return Visit.next
+      if (!isLive || kindOfCell(cell, at).quotas === 'none') return Visit.next
       while (sample[index]!.partition < partition) index += 1
       const measured = sample[index]!
       measured.bytes += size - overhead - cellRecordBytes(cell, at)

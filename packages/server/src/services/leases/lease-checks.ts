@@ -1,11 +1,14 @@
 import {
   BACKUP_LEASE_PREFIX,
   CassioError,
+  checkNotColocated,
   checkSizes,
   type GivenValue,
   inKeyspace,
   isKeyspaceId,
+  KEY_KINDS,
   keyspaceIdOfKey,
+  kindOfKey,
   LEASE_KEYS_MAX,
   LEASE_NAME_BYTES_MAX,
   LEASE_TTL_MS,
@@ -21,7 +24,7 @@ import {
 import { keyText } from '../../cluster/access/key-text'
 import type { Login } from '../../cluster/access/login'
 import { isStamp, isValue } from '../keys/serial-call'
-import { isFence, isLeaseKey, keysOf, type LeaseSession } from './lease-record'
+import { isFence, keysOf, type LeaseSession } from './lease-record'
 
 /** Parses and validates the parameters of clients' calls. The parsers throw CASSIO_INVALID. */
 
@@ -62,7 +65,8 @@ export function parseWriteParams(params: unknown, valueBytesMax: number): LeaseW
     const { key, value } = write
     check(value === null || isValue(value as Partial<GivenValue>))
     checkSizes(key, value?.bytes, value?.kind, valueBytesMax)
-    check(!isLeaseKey(key), "a lease cannot hold the cluster's own keys")
+    checkNotColocated(key)
+    check(kindOfKey(key) === KEY_KINDS.user, "a lease cannot hold the cluster's own keys")
     check(keyspaceIdOfKey(key) === keyspaceId, 'a lease can hold only keys of its own keyspace')
     check(withoutKeyspace(key).length > 0)
   }

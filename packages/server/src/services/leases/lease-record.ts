@@ -171,10 +171,6 @@ export const STANDBY_KEY: Buffer = keyOf('k1')
 /** A change of any of these tells keepers that a record has changed. */
 export const NOTICE_KEYS: readonly Buffer[] = ['n0', 'n1', 'n2'].map(keyOf)
 
-export function isLeaseKey(key: Buffer): boolean {
-  return LEASE_KEY_PREFIX.equals(withoutKeyspace(key).subarray(0, LEASE_KEY_PREFIX.length))
-}
-
 function keyOf(rest: string): Buffer {
   return Buffer.concat([LEASE_KEY_PREFIX, Buffer.from(rest)])
 }

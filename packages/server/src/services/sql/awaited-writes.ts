@@ -6,6 +6,7 @@ import {
   cellKey,
   compareStamps,
   KeySet,
+  SQL_SCHEMA_KEY,
   type SqlTerms,
   unpackCells,
 } from '@cassiopeia/protocol'
@@ -13,7 +14,6 @@ import { readVersion } from '../../replication/watch/feed-reads'
 import type { NodeContext } from '../keys/node-context'
 import { HomeChanges } from './home-changes'
 import type { NodeView, SqlRequest } from './node-view'
-import { SCHEMA_KEY } from './sql-access'
 
 /**
  * The option `after` outside the home. A view takes its freshness as proof that it has a write. But
@@ -70,7 +70,7 @@ export class AwaitedWrites {
     const hasUnlisted = unproven.some(isUnlisted)
     // Without the home this read fails early, so the SDK has time to ask a node that has the write.
     // Otherwise a recent write usually arrives meanwhile.
-    if (hasUnlisted) keys.push(SCHEMA_KEY)
+    if (hasUnlisted) keys.push(SQL_SCHEMA_KEY)
     await this.fetch(keys, () => deadlineMs)
     if (hasUnlisted && (await findUnproven()).some(isUnlisted)) await this.fetchAll(deadlineMs)
     return { ...request, params }

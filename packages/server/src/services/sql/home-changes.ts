@@ -5,11 +5,11 @@ import {
   invariant,
   type PackedScanPage,
   type ScanCursor,
+  SQL_KEY_PREFIX,
   unpackCells,
 } from '@cassiopeia/protocol'
 import type { Watcher } from '../../replication/watch/watcher'
 import type { NodeContext } from '../keys/node-context'
-import { SQL_PREFIX } from './sql-access'
 
 const START: ScanCursor = Object.freeze({ partition: 0 })
 const PAGE_CELLS = 1_000
@@ -93,7 +93,10 @@ export class HomeChanges {
   private async openWatcher(): Promise<Watcher> {
     if (!this.isClosed && this.watcher?.isClosed !== false) {
       this.watcher?.close()
-      this.watcher = await this.node.watches.open({ prefix: SQL_PREFIX }, { needsValues: false })
+      this.watcher = await this.node.watches.open(
+        { prefix: SQL_KEY_PREFIX },
+        { needsValues: false },
+      )
       this.cursor = START
       this.taken = []
     }
@@ -106,7 +109,7 @@ export class HomeChanges {
     const { node } = this
     // A page without values has the ballots of atomic cells, and not the stamps of their changes.
     const options = { level: 'QUORUM', keysOnly: false, packed: true, withDead: true }
-    const params = { ...cursor, ...options, prefix: SQL_PREFIX, limit: PAGE_CELLS }
+    const params = { ...cursor, ...options, prefix: SQL_KEY_PREFIX, limit: PAGE_CELLS }
     const deadlineMs = node.transport.time.refresh() + PAGE_MS
     const page = (await node.call('scan', params, deadlineMs, node.access.own)) as PackedScanPage
     await this.passOn(unpackCells(page.cells))

@@ -1,4 +1,10 @@
-import type { SqlAccess, TransactionParams } from '@cassiopeia/protocol'
+import {
+  beginsWith,
+  SQL_KEY_PREFIX,
+  SQL_SCHEMA_KEY,
+  type SqlAccess,
+  type TransactionParams,
+} from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 
 /**
@@ -6,8 +12,6 @@ import type { Login } from '../../cluster/access/login'
  * node checks each row that is changed, by the caller's login at the time of the commit.
  */
 
-export const SQL_PREFIX = Buffer.from('sql/')
-export const SCHEMA_KEY = Buffer.from('sql/.schema')
 const SLASH = 0x2f
 const AT_SIGN = 0x40
 
@@ -17,7 +21,8 @@ const AT_SIGN = 0x40
  */
 export function accessOf({ permissions }: Login, isByRow = false): SqlAccess {
   const write = permissions.write.prefixes.map((prefix) => {
-    const end = startsWith(prefix, SQL_PREFIX) ? prefix.indexOf(SLASH, SQL_PREFIX.length) : -1
+    const isOfTable = beginsWith(prefix, 0, prefix.length, SQL_KEY_PREFIX)
+    const end = isOfTable ? prefix.indexOf(SLASH, SQL_KEY_PREFIX.length) : -1
     return end < 0 || !isByRow ? prefix : prefix.subarray(0, end + 1)
   })
   return { read: permissions.read.prefixes, write }
@@ -34,8 +39,8 @@ export function checkReads(login: Login, what: string, params: unknown): void {
   const { tables } = (params ?? {}) as { readonly tables?: object }
   const prefixes = Object.values(tables ?? {})
   // A caller that can read no table must not make the node open its view.
-  if (prefixes.length === 0 || !permissions.readableWithin(SQL_PREFIX).isEmpty) {
-    login.readableWithin(SQL_PREFIX, what)
+  if (prefixes.length === 0 || !permissions.readableWithin(SQL_KEY_PREFIX).isEmpty) {
+    login.readableWithin(SQL_KEY_PREFIX, what)
   }
   for (const text of prefixes) {
     const prefix = Buffer.from(String(text))
@@ -49,8 +54,8 @@ export function checkReads(login: Login, what: string, params: unknown): void {
  * @throws as `Login.checkKey`.
  */
 export function checkSchemaChange(login: Login, what: string): void {
-  if (!login.permissions.mayWrite(SCHEMA_KEY)) throw login.refuse('write', what, SCHEMA_KEY)
-  login.readableWithin(SQL_PREFIX, what)
+  if (!login.permissions.mayWrite(SQL_SCHEMA_KEY)) throw login.refuse('write', what, SQL_SCHEMA_KEY)
+  login.readableWithin(SQL_KEY_PREFIX, what)
 }
 
 /**
@@ -62,14 +67,10 @@ export function checkCommit(login: Login, what: string, { writes }: TransactionP
   if (login.isUnchecked) return
   const checkedTables = new Set<string>()
   for (const { key } of writes) {
-    const end = key.indexOf(SLASH, SQL_PREFIX.length)
+    const end = key.indexOf(SLASH, SQL_KEY_PREFIX.length)
     const table = key.toString('latin1', 0, end)
     if (key[end + 1] === AT_SIGN && checkedTables.has(table)) continue
     login.checkKey('update', what, key)
     if (key[end + 1] !== AT_SIGN) checkedTables.add(table)
   }
-}
-
-function startsWith(bytes: Buffer, prefix: Buffer): boolean {
-  return prefix.equals(bytes.subarray(0, prefix.length))
 }

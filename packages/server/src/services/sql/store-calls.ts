@@ -1,10 +1,14 @@
 import type { SourceWatch } from '@cassiopeia/mirror'
-import { isLocalLevel, type TransactionAnswer, type TransactionParams } from '@cassiopeia/protocol'
+import {
+  isLocalLevel,
+  SQL_KEY_PREFIX,
+  type TransactionAnswer,
+  type TransactionParams,
+} from '@cassiopeia/protocol'
 import type { FoundKey } from '@cassiopeia/sql'
 import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
 import { nodeSource } from '../keys/node-source'
-import { SQL_PREFIX } from './sql-access'
 import type { StoreCall } from './thread/messages'
 
 /** Reads and writes the cluster's keys for the view's thread. It checks no login. */
@@ -53,7 +57,7 @@ export class StoreCalls {
       this.watches.set(cursor, { watch: this.source(prefix).watch(aborter.signal), aborter })
     }
     const event = await this.watches.get(cursor)!.watch.next()
-    if (prefix.equals(SQL_PREFIX)) this.currentMs = event.currentMs ?? this.currentMs
+    if (prefix.equals(SQL_KEY_PREFIX)) this.currentMs = event.currentMs ?? this.currentMs
     return event
   }
 

@@ -22,3 +22,20 @@ test('leases: SQL deletes several of their rows: a new row stays, and a retake r
     await cluster.run(lease.release())
     expect([retaken, await names()]).toEqual([['new', 'leased', 'changed'], ['new']])
   }))
+
+test('leases: outside the default keyspace, a value like the mark of a deleted row ends with them', () =>
+  withCluster({ nodes: 1, seed: 'rows', node: { partitionBits: 10 } }, async (cluster) => {
+    const admin = await connect(cluster, 'admin')
+    const found = await cluster.run(async () => {
+      await admin.keyspaces.create('shop')
+      const shop = admin.keyspace('shop')
+      const lease = await shop.lease('a')
+      await lease.set('sql/items/1', 'leased')
+      await shop.transaction(async (keys) => {
+        keys.set('sql/items/1', { '': [Buffer.alloc(8), 0, []] }, { ttlMs: 60_000 })
+      })
+      await lease.release()
+      return shop.get('sql/items/1')
+    })
+    expect(found).toBeUndefined()
+  }))

@@ -1,9 +1,4 @@
-import {
-  type ConsistencyCode,
-  ConsistencyLevel,
-  checkNotColocated,
-  checkSizes,
-} from '@cassiopeia/protocol'
+import { type ConsistencyCode, ConsistencyLevel, checkSizes } from '@cassiopeia/protocol'
 import { TimeSlices } from '../../../base/transport/time-slices'
 import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
 import type { NodeContext } from '../../../services/keys/node-context'
@@ -128,7 +123,6 @@ export function keyIn(exchange: Exchange): Buffer {
   const { pathVariables, keyspace } = exchange
   const key = keyspace.wholeKey(decodePercent(pathVariables.rest ?? pathVariables.key ?? ''))
   checkSizes(key)
-  checkNotColocated(key)
   exchange.span?.carry(key)
   return key
 }

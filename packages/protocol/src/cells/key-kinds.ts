@@ -1,0 +1,91 @@
+/**
+ * The table of the kinds of keys. Features look up here how to treat a key, so a new kind of key
+ * needs only a new row. This file uses neither imports nor Node's API, because the console's page
+ * contains it.
+ *
+ * @see docs/internals/formats/cell.md
+ */
+
+/** The keys that the cluster reserves begin with this byte, which no UTF-8 text contains. */
+export const RESERVED_BYTE = 0xff
+/** The first bytes of all reserved keys, as Latin-1. */
+export const RESERVED_PREFIX = '\xff\0cassiopeia-'
+
+/** The lowest and the highest table number of some colocated keys. */
+type Tables = readonly [lowest: number, highest: number]
+
+export interface KeyKind {
+  /** The first bytes of the keys after the prefix of their keyspace, as Latin-1. */
+  readonly prefix: string
+  /** Set if the keys are colocated. Kinds of colocated keys share a prefix, and differ in this. */
+  readonly tables: Tables | undefined
+  /** The scans that return the keys. 'prefix' means those that ask for this kind by its prefix. */
+  readonly scans: 'all' | 'prefix' | 'none'
+  /** Whether watches, mirrors and keyspace notifications report the keys. */
+  readonly isWatched: boolean
+  /** Whether an export has a line for each key. */
+  readonly isExported: boolean
+  /** The part of a backup that has the keys: see `CellSource`. */
+  readonly backups: 'cells' | 'records' | 'none'
+  /** A restore writes the keys as they are, or as parts of their files or collections. */
+  readonly restores: 'keys' | 'files' | 'parts' | 'none'
+  /**
+   * 'count' adds the keys to the size of their keyspace. 'limit' also subjects their writes to the
+   * keyspace's quota and time to live.
+   */
+  readonly quotas: 'limit' | 'count' | 'none'
+  /** The grant that covers the keys. With 'read-files' only the root user may write them. */
+  readonly grants: 'prefix' | 'files' | 'read-files' | 'backup' | 'root'
+  /** The console lists what scans return, but shows a kind with this label apart from the list. */
+  readonly consoleLabel: string | undefined
+}
+
+// biome-ignore format: the columns are aligned
+const NODE_KINDS = {
+  //            prefix or tables  scans   watches exports backups  restores quotas   grants
+  user:     row(null,             'all',    true,  true,  'cells', 'keys',  'limit', 'prefix'),
+  // The elements of large collections, and collections that are still being built.
+  element:  row([0, 0],           'none',   false, false, 'cells', 'parts', 'count', 'root'),
+  file:     row('files\0',        'prefix', false, false, 'cells', 'files', 'count', 'files'),
+  // These keys name objects in a bucket, which nodes read and delete with their own credentials.
+  fileCopy: row('files\0b',       'prefix', false, false, 'cells', 'files', 'count', 'read-files'),
+  // The lists of the backups that were taken of this cluster.
+  history:  row('history\0',      'none',   false, false, 'cells', 'none',  'count', 'backup'),
+  lease:    row('leases\0',       'prefix', false, false, 'cells', 'none',  'count', 'root'),
+  record:   row('transactions\0', 'none',   false, false, 'records', 'none', 'none', 'root'),
+  // All other reserved keys. A later release may have written them.
+  unknown:  row('',               'none',   false, false, 'cells', 'none',  'count', 'root'),
+}
+
+/** Nodes treat the keys of SQL and of the agent like those of users. */
+const PROGRAM_KINDS = {
+  sql: labelled('sql/', 'SQL'),
+  service: labelled('services/', 'services'),
+  host: labelled('hosts/', 'services'),
+  maintenance: labelled('maintenance/', 'services'),
+  render: labelled('renders/', 'services'),
+  consul: labelled('_consul/', 'services'),
+}
+
+export const KEY_KINDS = Object.freeze({ ...NODE_KINDS, ...PROGRAM_KINDS })
+
+/** @param keys The text after `RESERVED_PREFIX`, or tables; null for keys that are not reserved. */
+function row(
+  keys: string | Tables | null,
+  scans: KeyKind['scans'],
+  isWatched: boolean,
+  isExported: boolean,
+  backups: KeyKind['backups'],
+  restores: KeyKind['restores'],
+  quotas: KeyKind['quotas'],
+  grants: KeyKind['grants'],
+): KeyKind {
+  const tables = typeof keys === 'string' || keys === null ? undefined : keys
+  const prefix = keys === null ? '' : RESERVED_PREFIX + (tables === undefined ? keys : 'g')
+  const decisions = { scans, isWatched, isExported, backups, restores, quotas, grants }
+  return { prefix, tables, ...decisions, consoleLabel: undefined }
+}
+
+function labelled(prefix: string, consoleLabel: string): KeyKind {
+  return { ...NODE_KINDS.user, prefix, consoleLabel }
+}
