@@ -1,4 +1,5 @@
 import { checkMembers, type PlacementMember, type PlacementOptions } from './member'
+import { sum } from '@cassiopeia/protocol'
 
 /**
  * The members of a placement sorted by id, and how many replicas of a partition each rack may and
@@ -65,8 +66,3 @@ export function layoutOf(unordered: readonly PlacementMember[], options: Placeme
   }
 }
 
-export function sum(numbers: Iterable<number>): number {
-  let total = 0
-  for (const number of numbers) total += number
-  return total
-}

@@ -425,6 +425,7 @@ export {
   writeUint16,
   writeUint32,
   writeUint48,
+  bufferOf,
 } from './common/bytes'
 export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex, sha256Of } from './common/checksum'
 export { compareRanges } from './common/compare-ranges'
@@ -453,7 +454,8 @@ export {
   parseOptionTable,
   wrongOptions,
 } from './common/option-table'
-export { isObject } from './common/plain-object'
+export { sum, sumOf, totalLength } from './common/sums'
+export { isCount, isListOf, isObject } from './common/plain-object'
 export { recognizeCopies } from './common/recognize-copies'
 export {
   asciiUpper,

@@ -1,4 +1,4 @@
-import { type Disk, type DiskFile, messageOf, systemCode } from '@cassiopeia/env'
+import { type Disk, type DiskFile, messageOf, unlessMissing } from '@cassiopeia/env'
 
 /** The code of an error after which it is unknown what has reached the disk. */
 export const SYNC_FAILED = 'ESYNC'
@@ -32,9 +32,5 @@ function syncFailed(cause: unknown): Error {
 
 /** Removes a file, if it exists. */
 export async function removeIfThere(disk: Disk, path: string): Promise<void> {
-  try {
-    await disk.unlink(path)
-  } catch (error) {
-    if (systemCode(error) !== 'ENOENT') throw error
-  }
+  await unlessMissing(disk.unlink(path))
 }

@@ -1,4 +1,4 @@
-import { type Disk, isDiskFull, parentOf, systemCode } from '@cassiopeia/env'
+import { type Disk, isDiskFull, parentOf, unlessMissing } from '@cassiopeia/env'
 import { CassioError, crc32 } from '@cassiopeia/protocol'
 import { removeIfThere, syncDirectory, syncFile } from './file-operations'
 
@@ -26,13 +26,8 @@ export const RECORD_BYTES_MAX = 64 * 1024 * 1024
  * @throws CassioError CASSIO_CORRUPT when the file is not exactly what was written.
  */
 export async function readRecord(disk: Disk, path: string): Promise<Buffer | undefined> {
-  let bytes: Buffer
-  try {
-    bytes = await disk.readFile(path)
-  } catch (error) {
-    if (systemCode(error) === 'ENOENT') return undefined
-    throw error
-  }
+  const bytes = await unlessMissing(disk.readFile(path))
+  if (bytes === undefined) return undefined
   const fault = faultOf(bytes)
   if (fault === undefined) return bytes.subarray(HEADER_BYTES)
   throw new CassioError(

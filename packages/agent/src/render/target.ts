@@ -1,4 +1,4 @@
-import type { ConfigFiles, Disk, FileFacts } from '@cassiopeia/env'
+import { type ConfigFiles, type Disk, type FileFacts, unlessMissing } from '@cassiopeia/env'
 import { CassioError, isObject } from '@cassiopeia/protocol'
 import type { Reading, Source } from './data'
 import type { FileSettings } from './settings'
@@ -192,11 +192,3 @@ export class Target {
   }
 }
 
-async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
-  try {
-    return await work
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
-}

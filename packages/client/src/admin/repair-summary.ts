@@ -1,4 +1,4 @@
-import type { CassioError, ErrorCode, RepairProgress } from '@cassiopeia/protocol'
+import { type CassioError, type ErrorCode, type RepairProgress, isCount } from '@cassiopeia/protocol'
 import { protocolError } from '../dispatch/answers'
 
 /** Adds up what the nodes report of a repair. Pure. */
@@ -157,9 +157,6 @@ export function parseProgress(result: unknown): RepairProgress {
   return progress
 }
 
-function isCount(count: unknown): boolean {
-  return Number.isSafeInteger(count) && (count as number) >= 0
-}
 
 /** Several nodes may report the same failure. */
 function merge(failures: readonly RepairFailure[]): RepairFailure[] {

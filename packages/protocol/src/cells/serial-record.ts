@@ -101,6 +101,11 @@ export function momentOf(stamp: StampText): Moment {
   return stamp.slice(0, MOMENT_BYTES * 2)
 }
 
+/** Returns the time of a stamp or a moment, in milliseconds since 1970. */
+export function stampTextMs(text: StampText | Moment): number {
+  return Number.parseInt(text.slice(0, 12), 16)
+}
+
 export function stampText(stamps: Buffer, at: number): StampText {
   const end = at + STAMP_BYTES
   return end <= stamps.length ? hexOf16(stamps, at) : stamps.toString('hex', at, end)

@@ -75,3 +75,8 @@ export function beginsWith(bytes: Uint8Array, from: number, to: number, prefix: 
   for (let i = 0; i < prefix.length; i += 1) if (bytes[from + i] !== prefix[i]) return false
   return true
 }
+
+/** Returns a Buffer on the same memory. A Buffer from another thread arrives as a Uint8Array. */
+export function bufferOf(bytes: ArrayBufferView): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}

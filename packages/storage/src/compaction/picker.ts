@@ -3,6 +3,7 @@ import { storedBytes, type TableInfo } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
 import { bottomOf, diskBytesOf, isSeries, plainBytesOf, type SizedInfo, weightOf } from './sizes'
 import { groupDisjoint, pickTier } from './tiers'
+import { sumOf } from '@cassiopeia/protocol'
 
 /** The properties of a table that the picker uses. */
 export type PickedInfo = SizedInfo &
@@ -196,7 +197,7 @@ function pickSpace(
   upper: readonly DataRun[],
 ): Compaction | undefined {
   if (bottom === undefined) return undefined
-  const bytes = sum(upper, storedBytesOf)
+  const bytes = sumOf(upper, storedBytesOf)
   const share = bytes / (weightOf(bottom, upper) + valueBytesOf(bottom))
   const isWorthwhile = share > options.spaceShare && bytes >= options.spaceBytesMin
   const mergedBytes = diskBytesOf(bottom) + totalBytes(upper)
@@ -245,10 +246,10 @@ function pickDeletes(
 ): Compaction | undefined {
   if (bottom === undefined) return undefined
   const unapplied = deletes.filter(({ applied, damaged }) => !applied && !damaged)
-  const tombstones = sum(unapplied, ({ info }) => info.cells)
-  const cells = sum([bottom, ...upper], ({ tables }) => sum(tables, ({ info }) => info.cells))
+  const tombstones = sumOf(unapplied, ({ info }) => info.cells)
+  const cells = sumOf([bottom, ...upper], ({ tables }) => sumOf(tables, ({ info }) => info.cells))
   const bytes = totalBytes([bottom, ...upper])
-  const tablesShare = bytes / sum([bottom, ...upper], storedBytesOf)
+  const tablesShare = bytes / sumOf([bottom, ...upper], storedBytesOf)
   const share = Math.max(DELETES_SHARE_MIN, DELETES_SHARE * tablesShare)
   const isWorthwhile =
     tombstones > cells * share && (tombstones >= DELETES_MIN || bytes <= SMALL_DATA_BYTES)
@@ -304,7 +305,7 @@ function dueByDrops<Table extends PickedTable>(
   const due = tables.filter((table) =>
     needsSpace === true ? shareOf(table) > 0 : shareOf(table) >= DROPPED_SHARE,
   )
-  const bytes = sum(due, (table) => storedBytes(table.info) * shareOf(table))
+  const bytes = sumOf(due, (table) => storedBytes(table.info) * shareOf(table))
   if (needsSpace === true || bytes >= options.spaceBytesMin) return due
   // A table whose partitions were all dropped is removed without writing anything. A purged
   // keyspace is removed however small it is.
@@ -319,7 +320,7 @@ function pickQuiet(
 ): Compaction | undefined {
   if (isQuiet !== true || bottom === undefined || isSeries(bottom)) return undefined
   const ratio = diskBytesOf(bottom) / plainBytesOf(bottom)
-  const saving = Math.round(sum(upper, diskBytesOf) - totalBytes(upper) * ratio)
+  const saving = Math.round(sumOf(upper, diskBytesOf) - totalBytes(upper) * ratio)
   if (saving <= totalBytes([bottom, ...upper]) * QUIET_SAVING_SHARE) return undefined
   return fullMerge(bottom, upper, `the store is quiet, and compression frees ${saving} bytes`)
 }
@@ -359,7 +360,7 @@ function pickDeleteTier(
     DeleteTable[][],
     DeleteTable[][],
   ]
-  const bytesOfPart = (part: DeleteTable[]) => sum(part, ({ info }) => info.bytes)
+  const bytesOfPart = (part: DeleteTable[]) => sumOf(part, ({ info }) => info.bytes)
   // A read may have to search the parts of both kinds.
   const partsMax = Math.max(tierRuns, UPPER_RUNS_MAX - fewer.length)
   return (
@@ -400,7 +401,7 @@ function numbersOf(runs: readonly Pick<DataRun, 'tables'>[]): number[] {
 }
 
 function totalBytes(runs: readonly DataRun[]): number {
-  return sum(runs, plainBytesOf)
+  return sumOf(runs, plainBytesOf)
 }
 
 /** The plain bytes of a run's tables, and its values in value files. */
@@ -409,9 +410,6 @@ function storedBytesOf(run: DataRun): number {
 }
 
 function valueBytesOf({ tables }: DataRun): number {
-  return sum(tables, ({ info }) => storedBytes(info) - info.bytes)
+  return sumOf(tables, ({ info }) => storedBytes(info) - info.bytes)
 }
 
-function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
-  return items.reduce((total, item) => total + of(item), 0)
-}

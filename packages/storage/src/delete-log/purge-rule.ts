@@ -1,4 +1,4 @@
-import { CELL_STAMP_AT, compareStamps, STAMP_BYTES } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, compareStamps, STAMP_BYTES, bufferOf } from '@cassiopeia/protocol'
 import type { PurgeConditions } from '../jobs/job'
 
 /**
@@ -30,6 +30,3 @@ export class PurgeRule {
   }
 }
 
-function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-}

@@ -8,6 +8,7 @@ import type { StagingMemory } from './flush/staging'
 import type { CellCache } from './read/cell-cache'
 import type { Committer } from './write/committer'
 import type { Throttle } from './write/throttle'
+import { sumOf } from '@cassiopeia/protocol'
 
 export interface StatsSources {
   readonly parts: EngineParts
@@ -29,14 +30,14 @@ export function statsOf(engine: StatsSources): StoreStats {
   const infos = tables.state.tables.map(({ info }) => info)
   const data = infos.filter(({ kind }) => kind === TableKind.data)
   const deletes = infos.filter(({ kind }) => kind === TableKind.tombstones)
-  const inMemory = sum(memtables, ({ memoryBytes }) => memoryBytes)
+  const inMemory = sumOf(memtables, ({ memoryBytes }) => memoryBytes)
   const spare = parts.pool.bytes + engine.staging.bytes
   const { blockBytes, filterBytes, indexBytes } = cache
   return {
-    cells: sum(indexes, ({ keys }) => keys) + sum(infos, ({ cells }) => cells),
-    tombstones: sum(indexes, ({ tombstones }) => tombstones) + sum(deletes, ({ cells }) => cells),
+    cells: sumOf(indexes, ({ keys }) => keys) + sumOf(infos, ({ cells }) => cells),
+    tombstones: sumOf(indexes, ({ tombstones }) => tombstones) + sumOf(deletes, ({ cells }) => cells),
     cellBytes:
-      sum(indexes, ({ cellBytes }) => cellBytes) + sum(infos, ({ cellBytes }) => cellBytes),
+      sumOf(indexes, ({ cellBytes }) => cellBytes) + sumOf(infos, ({ cellBytes }) => cellBytes),
     memoryBytes: inMemory + spare + engine.cells.bytes + blockBytes + filterBytes + indexBytes,
     memory: {
       memtables: inMemory,
@@ -49,13 +50,13 @@ export function statsOf(engine: StatsSources): StoreStats {
     logBytes: log.bytes,
     logSegments: log.segments,
     tables: data.length,
-    tableBytes: sum(data, ({ bytes }) => bytes),
+    tableBytes: sumOf(data, ({ bytes }) => bytes),
     runs: tables.version.runs.length,
     valueFiles: tables.state.valueFiles.length,
-    valueFileBytes: sum(tables.state.valueFiles, ({ bytes }) => bytes),
-    valueBytes: sum(data, (info) => storedBytes(info) - info.bytes),
+    valueFileBytes: sumOf(tables.state.valueFiles, ({ bytes }) => bytes),
+    valueBytes: sumOf(data, (info) => storedBytes(info) - info.bytes),
     deleteTables: deletes.length,
-    deleteTableBytes: sum(deletes, ({ bytes }) => bytes),
+    deleteTableBytes: sumOf(deletes, ({ bytes }) => bytes),
     writes: committer.writes,
     reads: engine.reads,
     syncs: log.syncs,
@@ -83,6 +84,3 @@ export function statsOf(engine: StatsSources): StoreStats {
   }
 }
 
-function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
-  return items.reduce((total, item) => total + of(item), 0)
-}

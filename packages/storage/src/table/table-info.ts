@@ -1,6 +1,7 @@
 import type { ValueFileId } from '../values/value-file-id'
 import type { BeginningRule } from './filters/beginnings'
 import type { Position } from './position'
+import { bufferOf } from '@cassiopeia/protocol'
 
 /** The contents of a table: cells with values, or the tombstones of the delete log. */
 export const TableKind = Object.freeze({ data: 1, tombstones: 2 })
@@ -96,15 +97,12 @@ export function reviveTableInfo(info: TableInfo): TableInfo {
     ...info,
     first: revivePosition(info.first),
     last: revivePosition(info.last),
-    minStamp: reviveBuffer(info.minStamp),
-    maxStamp: reviveBuffer(info.maxStamp),
+    minStamp: bufferOf(info.minStamp),
+    maxStamp: bufferOf(info.maxStamp),
   }
 }
 
 export function revivePosition(position: Position): Position {
-  return { partition: position.partition, key: reviveBuffer(position.key) }
+  return { partition: position.partition, key: bufferOf(position.key) }
 }
 
-function reviveBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-}

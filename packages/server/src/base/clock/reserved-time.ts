@@ -1,4 +1,4 @@
-import type { Disk, DiskFile } from '@cassiopeia/env'
+import { type Disk, type DiskFile, unlessMissing } from '@cassiopeia/env'
 import { CassioError, crc32 } from '@cassiopeia/protocol'
 import {
   isDiskFull,
@@ -132,7 +132,7 @@ function entriesPath(path: string): string {
  * granted.
  */
 async function readLatest(disk: Disk, path: string): Promise<number> {
-  const entries = await readIfExists(disk, path)
+  const entries = (await unlessMissing(disk.readFile(path))) ?? Buffer.alloc(0)
   let latestMs = 0
   for (let at = 0; at + ENTRY_BYTES <= entries.length; at += ENTRY_BYTES) {
     const isWhole = entries.readUInt32BE(at + CRC_AT) === crc32(entries.subarray(at, at + CRC_AT))
@@ -147,14 +147,6 @@ async function readLatest(disk: Disk, path: string): Promise<number> {
   return latestMs
 }
 
-async function readIfExists(disk: Disk, path: string): Promise<Buffer> {
-  try {
-    return await disk.readFile(path)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-    return Buffer.alloc(0)
-  }
-}
 
 function encodeEntry(ms: number): Buffer {
   const entry = Buffer.alloc(ENTRY_BYTES)

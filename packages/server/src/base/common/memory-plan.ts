@@ -1,5 +1,5 @@
 import type { MemoryLimit } from '@cassiopeia/env'
-import { formatBytes, invariant } from '@cassiopeia/protocol'
+import { formatBytes, invariant, sumOf } from '@cassiopeia/protocol'
 
 /**
  * Divides a node's memory among its budgets, so that all of them can be full at the same time.
@@ -204,7 +204,7 @@ function entriesOf(options: MemoryOptions, storeBytes: number): Entry[] {
 function defaultTotal(options: MemoryOptions, { bytes, source, isDedicated }: MemoryLimit): number {
   const ownBytes = bytes / options.nodesOnMachine
   const budgets = entriesOf(options, STORE_BYTES)
-  const fullBytes = sum(budgets, ({ full, copies = 1 }) => full * copies)
+  const fullBytes = sumOf(budgets, ({ full, copies = 1 }) => full * copies)
   if (source === 'container') {
     return wholeMib(isDedicated ? ownBytes : Math.min(ownBytes, totalFor(fullBytes)))
   }
@@ -213,7 +213,7 @@ function defaultTotal(options: MemoryOptions, { bytes, source, isDedicated }: Me
   const enough = totalFor(fullBytes, storeGrows ? STORE_SHARE : 0)
   const wanted = Math.max(enough, storeGrows ? ownBytes * MACHINE_SHARE : 0)
   // Options that take most of the machine must not leave the other budgets at their least sizes.
-  const givenBytes = sum(
+  const givenBytes = sumOf(
     budgets.filter(isGivenIn(options)),
     ({ full, copies = 1 }) => full * copies,
   )
@@ -227,7 +227,7 @@ function grow(budgets: readonly Entry[], sizes: Sizes, spareBytes: number): numb
   // A budget that is full before it has had its part leaves the rest to those after it.
   const order = [...budgets].sort((a, b) => missing(a) / a.weight - missing(b) / b.weight)
   let left = Math.max(0, spareBytes)
-  let weights = sum(order, ({ weight }) => weight)
+  let weights = sumOf(order, ({ weight }) => weight)
   for (const budget of order) {
     const { name, full, weight, copies = 1 } = budget
     const part = Math.min(missing(budget), Math.floor((left * weight) / weights))
@@ -292,12 +292,9 @@ function sizesOf(budgets: readonly Entry[], sizeOf: (budget: Entry) => number): 
 }
 
 function countedBytes(budgets: readonly Entry[], sizes: Sizes): number {
-  return sum(budgets, ({ name, copies = 1 }) => sizes[name] * copies)
+  return sumOf(budgets, ({ name, copies = 1 }) => sizes[name] * copies)
 }
 
-function sum(budgets: readonly Entry[], bytesOf: (budget: Entry) => number): number {
-  return budgets.reduce((bytes, budget) => bytes + bytesOf(budget), 0)
-}
 
 function wholeMib(bytes: number): number {
   return Math.floor(bytes / MIB) * MIB

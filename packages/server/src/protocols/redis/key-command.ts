@@ -90,6 +90,25 @@ export function keyCommand(spec: KeyCommandSpec): CommandSpec {
   return command
 }
 
+/**
+ * Returns a short form of `keyCommand` for the commands of one group.
+ * @param idleNames Matches the commands for which `mayBeIdle` holds.
+ */
+export function keyCommandsOf(group: CommandSpec['group'], idleNames?: RegExp) {
+  return (
+    name: string,
+    arity: number,
+    flags: readonly string[],
+    since: string,
+    args: NonNullable<CommandSpec['arguments']>,
+    summary: string,
+    plan: KeyPlan,
+  ): CommandSpec => {
+    const mayBeIdle = idleNames?.test(name) === true
+    return keyCommand({ name, arity, flags, group, since, arguments: args, summary, plan, mayBeIdle })
+  }
+}
+
 function encodedBytes(reply: Reply): number {
   return reply instanceof Encoded ? reply.bytes.length : 0
 }

@@ -1,31 +1,6 @@
 import { tuningOf } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import {
-  CassioError,
-  CELL_HEADER_BYTES,
-  CELL_STAMP_AT,
-  CellFlag,
-  type ConsistencyCode,
-  ConsistencyLevel,
-  cellFlags,
-  cellKey,
-  cellKeyLength,
-  cellSize,
-  type ErrorDetails,
-  formatStamp,
-  invariant,
-  isTombstone,
-  keyHash,
-  type NodeCause,
-  RESERVED_BYTE,
-  ReplicaAnswer,
-  ReplicaOutcome,
-  STAMP_BYTES,
-  type StampText,
-  stampMs,
-  stampText,
-  WriteMode,
-} from '@cassiopeia/protocol'
+import { CassioError, CELL_HEADER_BYTES, CELL_STAMP_AT, type ConsistencyCode, ConsistencyLevel, cellKey, cellKeyLength, cellSize, type ErrorDetails, formatStamp, invariant, isTombstone, keyHash, type NodeCause, RESERVED_BYTE, ReplicaAnswer, ReplicaOutcome, STAMP_BYTES, type StampText, stampMs, stampText, WriteMode, hasGivenStamp } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
 import { usesShortcut } from '../../base/common/shortcuts'
@@ -144,7 +119,7 @@ export class WriteCoordinator implements WriteSink {
     const bytes = cellSize(cell, at)
     if (!shared.admits(requester, token, bytes, Verb.write, level)) return
     const refusal =
-      this.keyspaceRefusal(cell, at) ?? (keepsStamp(cell, at) ? undefined : shared.stampRefusal())
+      this.keyspaceRefusal(cell, at) ?? (hasGivenStamp(cell, at) ? undefined : shared.stampRefusal())
     if (refusal !== undefined) {
       shared.refuse(requester, token, Verb.write, level, refusal)
       return
@@ -158,7 +133,7 @@ export class WriteCoordinator implements WriteSink {
     if (
       required === 1 &&
       this.usesSingleReplica &&
-      !keepsStamp(cell, at) &&
+      !hasGivenStamp(cell, at) &&
       view.isSole(partition)
     ) {
       // There is nothing to coordinate.
@@ -177,7 +152,7 @@ export class WriteCoordinator implements WriteSink {
     }
     shared.counters.writes += 1
     shared.watch(write, deadlineMs)
-    if (keepsStamp(write.cell, write.cellAt)) this.send(write)
+    if (hasGivenStamp(write.cell, write.cellAt)) this.send(write)
     else this.stampAndSend(write)
   }
 
@@ -300,7 +275,7 @@ export class WriteCoordinator implements WriteSink {
   /** @param isAbove See `WriteCore.begin`. */
   private beginRound(write: WriteOperation, isAbove = false): void {
     const { core, members, quorum, cell, cellAt } = write
-    core.begin(members.length, quorum, keepsStamp(cell, cellAt), isAbove)
+    core.begin(members.length, quorum, hasGivenStamp(cell, cellAt), isAbove)
   }
 
   /**
@@ -406,7 +381,7 @@ export class WriteCoordinator implements WriteSink {
 
   private stampAndSend(write: WriteOperation): void {
     invariant(!write.isOverdue, 'an overdue write gets no stamp')
-    invariant(!keepsStamp(write.cell, write.cellAt), "a client's stamp is never replaced")
+    invariant(!hasGivenStamp(write.cell, write.cellAt), "a client's stamp is never replaced")
     const { stamper, ports } = this.shared
     const refusal = this.shared.stampRefusal()
     if (refusal !== undefined) {
@@ -474,7 +449,7 @@ export class WriteCoordinator implements WriteSink {
     // By now the client may have sent an overdue write again.
     else if (write.isOverdue) this.timeOut(write)
     else if (step !== WriteStep.serial) this.fail(write)
-    else if (keepsStamp(write.cell, write.cellAt)) this.settleStamped(write)
+    else if (hasGivenStamp(write.cell, write.cellAt)) this.settleStamped(write)
     else this.finishAsSerial(write)
   }
 
@@ -495,7 +470,7 @@ export class WriteCoordinator implements WriteSink {
     this.lingering += 1
     this.lingeringBytes += write.bytes
     if (core.pending === 0 || this.lingersTooMuch()) this.settle(write)
-    const isSuperseded = dominated && keepsStamp(cell, write.cellAt)
+    const isSuperseded = dominated && hasGivenStamp(cell, write.cellAt)
     this.shared.note(requester, Verb.write, level, Outcome.ok, startedMs, distanceMs)
     requester.onWritten(token, received, required, isSuperseded, cell, stampAt)
   }
@@ -636,6 +611,3 @@ export class WriteCoordinator implements WriteSink {
   }
 }
 
-function keepsStamp(cell: Buffer, at: number): boolean {
-  return (cellFlags(cell, at) & CellFlag.clientStamp) !== 0
-}

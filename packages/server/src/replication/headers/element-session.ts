@@ -1,17 +1,4 @@
-import {
-  CassioError,
-  CELL_STAMP_AT,
-  type ConsistencyCode,
-  ConsistencyLevel,
-  KeyMap,
-  momentOf,
-  NO_STAMP,
-  STAMP_COUNTER_MAX,
-  type StampText,
-  type StoredValue,
-  sha256Hex,
-  stampText,
-} from '@cassiopeia/protocol'
+import { CassioError, CELL_STAMP_AT, type ConsistencyCode, ConsistencyLevel, KeyMap, momentOf, NO_STAMP, STAMP_COUNTER_MAX, type StampText, type StoredValue, sha256Hex, stampText, stampTextMs } from '@cassiopeia/protocol'
 import { ChangeList } from './change-list'
 import { type CellSource, ElementReader } from './element-reader'
 import type { Generation } from './generation'
@@ -271,7 +258,7 @@ export class ElementSession {
    */
   private stampAbove(state: SessionState, latest: StampText): StampText {
     state.nowMs ??= Math.floor(this.host.stampTimeMs())
-    let ms = Number.parseInt(latest.slice(0, 12), 16)
+    let ms = stampTextMs(latest)
     let counter = Number.parseInt(latest.slice(12, 16), 16) + 1
     if (ms < state.nowMs || counter > STAMP_COUNTER_MAX) {
       ms = Math.max(ms + 1, state.nowMs)

@@ -1,24 +1,6 @@
 import { ConcurrencyLimit, type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
-import {
-  CELL_HEADER_BYTES,
-  type ConsistencyCode,
-  ConsistencyLevel,
-  cellKeyLength,
-  cellKind,
-  cellValue,
-  HEADER_KIND,
-  HeaderField,
-  isHomeIn,
-  keyHash,
-  keyspaceIdOfKey,
-  keyspaceNumber,
-  NO_STAMP,
-  partitionOfToken,
-  type StampText,
-  type StoredValue,
-  tokenOfPartition,
-} from '@cassiopeia/protocol'
+import { CELL_HEADER_BYTES, type ConsistencyCode, ConsistencyLevel, cellKeyLength, cellKind, cellValue, HEADER_KIND, HeaderField, isHomeIn, keyHash, keyspaceIdOfKey, keyspaceNumber, NO_STAMP, partitionOfToken, type StoredValue, tokenOfPartition, stampTextMs } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import { usesShortcut } from '../../base/common/shortcuts'
@@ -204,7 +186,7 @@ export class Headers implements SessionHost {
     // Only an atomic operation can create a first cell that a RENAME may have written.
     if (header.isNew && !elements.hasCreated(generation)) return undefined
     const changes = header.changes.all()
-    const oldestMs = msOf(changes[0]?.stamp ?? latest)
+    const oldestMs = stampTextMs(changes[0]?.stamp ?? latest)
     const bytes = changes.reduce((sum, each) => sum + cellBytesOf(each.name, each.value), 0)
     if (bytes > bytesMax || oldestMs <= this.parts.local.cutoffs.cutoffOf(partition))
       return undefined
@@ -251,7 +233,7 @@ export class Headers implements SessionHost {
     }
     const isWriting = this.writer.isWriting(key.toString('latin1'))
     if (!isWriting && header.listedBytes > this.limits.waitingBytes) this.resume(key)
-    const isOld = msOf(header.fields.latest) < this.parts.stamper.hybridMs - RENEWED_AFTER_MS
+    const isOld = stampTextMs(header.fields.latest) < this.parts.stamper.hybridMs - RENEWED_AFTER_MS
     return { written, known, mustRenew: this.writer.isRefused(generation) || (isOld && !isWriting) }
   }
 
@@ -330,6 +312,3 @@ function placed(cell: Buffer, partition: number): PlacedCell {
   }
 }
 
-function msOf(stamp: StampText): number {
-  return Number.parseInt(stamp.slice(0, 12), 16)
-}

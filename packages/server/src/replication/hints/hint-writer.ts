@@ -1,5 +1,5 @@
 import { type DiskFile, type Timer, tuningOf } from '@cassiopeia/env'
-import { cellSize } from '@cassiopeia/protocol'
+import { cellSize, totalLength } from '@cassiopeia/protocol'
 import { GatheredBatch } from './gathered-batch'
 import {
   BATCH_HEADER_BYTES,
@@ -351,6 +351,3 @@ function encodeAll(batches: readonly GatheredBatch[], seed: number, position: nu
   })
 }
 
-function totalLength(buffers: readonly Buffer[]): number {
-  return buffers.reduce((sum, { length }) => sum + length, 0)
-}

@@ -1,14 +1,4 @@
-import {
-  CassioError,
-  CELL_STAMP_AT,
-  cellKey,
-  expiredTombstone,
-  invariant,
-  isTombstone,
-  KeyMap,
-  reconcile,
-  stampMs,
-} from '@cassiopeia/protocol'
+import { CassioError, CELL_STAMP_AT, cellKey, expiredTombstone, invariant, isTombstone, KeyMap, reconcile, stampMs, totalLength } from '@cassiopeia/protocol'
 import { isDeadIn } from '@cassiopeia/storage'
 import type { Participant } from './repair-calls'
 import type { Roster, Work } from './roster'
@@ -180,6 +170,3 @@ function* inBatches(cells: readonly Buffer[], bytesMax: number): Generator<Buffe
   if (batch.length > 0) yield batch
 }
 
-function totalLength(cells: readonly Buffer[]): number {
-  return cells.reduce((sum, cell) => sum + cell.length, 0)
-}

@@ -1,17 +1,5 @@
 import type { Clock } from '@cassiopeia/env'
-import {
-  CassioError,
-  cellKey,
-  cellSize,
-  isSerial,
-  type PackedPage,
-  type RepairCopy,
-  type RepairPaged,
-  type RepairRelay,
-  type RepairSend,
-  type RepairSent,
-  reconcile,
-} from '@cassiopeia/protocol'
+import { CassioError, cellKey, cellSize, isSerial, type PackedPage, type RepairCopy, type RepairPaged, type RepairRelay, type RepairSend, type RepairSent, reconcile, totalLength } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { RemoteRate } from '../../base/transport/remote-rate'
@@ -300,6 +288,3 @@ function repack(
   return { cells: Buffer.concat(kept), ends: encodeEnds(ends) }
 }
 
-function totalLength(cells: readonly Buffer[]): number {
-  return cells.reduce((sum, cell) => sum + cell.length, 0)
-}

@@ -1,48 +1,5 @@
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import {
-  CassioError,
-  CELL_HEADER_BYTES,
-  CELL_STAMP_AT,
-  CellFlag,
-  cellFault,
-  cellFlags,
-  cellKey,
-  cellKeyLength,
-  cellSize,
-  compareStamps,
-  invariant,
-  isExpired,
-  isLocked,
-  isTombstone,
-  type KeyPromise,
-  keyHash,
-  type RepairApplied,
-  type RepairApply,
-  type RepairBegin,
-  type RepairBegun,
-  type RepairCells,
-  type RepairCommit,
-  type RepairDigested,
-  type RepairDigests,
-  type RepairFetch,
-  type RepairLeaves,
-  type RepairList,
-  type RepairListed,
-  type RepairMark,
-  type RepairPage,
-  type RepairPaged,
-  type RepairPrepare,
-  type RepairPrepared,
-  type RepairPromise,
-  type RepairPromised,
-  type RepairPromises,
-  type RepairRestore,
-  type RepairSummed,
-  type RepairSums,
-  ReplicaOutcome,
-  stampMs,
-  WriteMode,
-} from '@cassiopeia/protocol'
+import { CassioError, CELL_HEADER_BYTES, CELL_STAMP_AT, CellFlag, cellFault, cellFlags, cellKey, cellKeyLength, cellSize, compareStamps, invariant, isExpired, isLocked, isTombstone, type KeyPromise, keyHash, type RepairApplied, type RepairApply, type RepairBegin, type RepairBegun, type RepairCells, type RepairCommit, type RepairDigested, type RepairDigests, type RepairFetch, type RepairLeaves, type RepairList, type RepairListed, type RepairMark, type RepairPage, type RepairPaged, type RepairPrepare, type RepairPrepared, type RepairPromise, type RepairPromised, type RepairPromises, type RepairRestore, type RepairSummed, type RepairSums, ReplicaOutcome, stampMs, WriteMode, bufferOf } from '@cassiopeia/protocol'
 import {
   type CellStore,
   DIGEST_BYTES,
@@ -487,9 +444,6 @@ function hashOf(cell: Buffer): number {
   return keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
 }
 
-function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-}
 
 /** Whether the cell is the tombstone of a value that has expired. */
 function isEnded(cell: Buffer): boolean {

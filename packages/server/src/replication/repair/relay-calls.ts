@@ -1,13 +1,7 @@
-import type {
-  PackedPage,
-  RepairCopy,
-  RepairRelay,
-  RepairSend,
-  RepairSent,
-} from '@cassiopeia/protocol'
+import { type PackedPage, type RepairCopy, type RepairRelay, type RepairSend, type RepairSent, isListOf, isCount } from '@cassiopeia/protocol'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 import { PAGE_BYTES_MAX } from '../replica/page-reader'
-import { isFilled, isListOf } from './repair-calls'
+import { isFilled } from './repair-calls'
 
 /** A node that passes cells on to other replicas. Failed calls throw CassioError. */
 export interface RelayPeer {
@@ -48,6 +42,3 @@ function hasTargets({ to }: Fields): boolean {
   return isListOf(to, isCount) && to.length > 0
 }
 
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
-}

@@ -1,11 +1,4 @@
-import {
-  type Disk,
-  type DiskFile,
-  nextTurn,
-  type Ports,
-  type Timers,
-  tuningOf,
-} from '@cassiopeia/env'
+import { type Disk, type DiskFile, nextTurn, type Ports, type Timers, tuningOf, unlessMissing } from '@cassiopeia/env'
 import {
   CassioError,
   copyBytes,
@@ -95,7 +88,7 @@ export class PromiseLog {
     inline?: InlineWrites,
     ports: Partial<Pick<Ports, 'tuning' | 'timers'>> = {},
   ): Promise<PromiseLog> {
-    const kept = await readIfExists(disk, path)
+    const kept = (await unlessMissing(disk.readFile(path))) ?? HEADER
     for (const promise of decode(kept, path)) promises.add(promise)
     const isUpgraded = kept[UPGRADED_AT] === 1
     const begun = begin(disk, path, promises, isUpgraded).catch((error) => {
@@ -218,14 +211,6 @@ async function begin(
   return { file, bytes: parts.reduce((sum, { length }) => sum + length, 0) }
 }
 
-async function readIfExists(disk: Disk, path: string): Promise<Buffer> {
-  try {
-    return await disk.readFile(path)
-  } catch (error) {
-    if ((error as { code?: string }).code === 'ENOENT') return HEADER
-    throw error
-  }
-}
 
 function encode(promises: readonly OpenPromise[]): Buffer {
   const records = Buffer.allocUnsafe(

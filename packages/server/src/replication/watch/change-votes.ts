@@ -1,11 +1,4 @@
-import {
-  BoundedMap,
-  cellKey,
-  invariant,
-  KeyMap,
-  quorum,
-  type StampText,
-} from '@cassiopeia/protocol'
+import { BoundedMap, cellKey, invariant, KeyMap, quorum, type StampText, stampTextMs } from '@cassiopeia/protocol'
 import {
   type Change,
   isCounted,
@@ -139,7 +132,7 @@ export class ChangeVotes {
 
   /** Whether it is certain that a change of a key that is not remembered is new to the watchers. */
   private isUnreported({ stamp, isLate, isAtomic }: ReplicaChange): boolean {
-    const ms = msOf(stamp)
+    const ms = stampTextMs(stamp)
     if (ms <= this.floorMs) return false
     // A round that finds a proposal on one replica decides it by writing it again.
     return (
@@ -156,7 +149,7 @@ export class ChangeVotes {
     const { replica, stamp, mayBeFromAfar = false } = change
     const { factor } = replicas
     if (!isCounted(replicas, replica)) return false
-    if (msOf(stamp) < this.options.sinceMs && !mayBeFromAfar) return false
+    if (stampTextMs(stamp) < this.options.sinceMs && !mayBeFromAfar) return false
     const name = `${stamp} ${key}`
     const shown = this.late.get(name) ?? new Set()
     if (shown.has(replica)) return false
@@ -190,7 +183,7 @@ export class ChangeVotes {
       if (!isOld || versions.isWaiting) return
       invariant(!this.waiting.has(versions), 'a key that waits is remembered')
       this.keys.delete(name)
-      this.floorMs = Math.max(this.floorMs, msOf(versions.lastReported))
+      this.floorMs = Math.max(this.floorMs, stampTextMs(versions.lastReported))
     }
   }
 }
@@ -199,6 +192,3 @@ function nameOf({ cell }: Change): string {
   return cellKey(cell, 0).toString('latin1')
 }
 
-function msOf(stamp: StampText): number {
-  return Number.parseInt(stamp.slice(0, 12), 16)
-}

@@ -1,13 +1,4 @@
-import {
-  ChangeMark,
-  type ChangesAnswer,
-  type ChangesCursor,
-  type ChangesParams,
-  type PollAnswer,
-  type PollParams,
-  type PollQuestion,
-  ROUND_BYTES,
-} from '@cassiopeia/protocol'
+import { ChangeMark, type ChangesAnswer, type ChangesCursor, type ChangesParams, type PollAnswer, type PollParams, type PollQuestion, ROUND_BYTES, isListOf, isCount } from '@cassiopeia/protocol'
 import { fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 
 /** A member whose changes a feed follows. */
@@ -32,13 +23,13 @@ export const WATCH_PEERS = new PeerInterface<WatchPeer>({
     isCall: ({ follower, session, number, questions, withdrawn, waitMs }) =>
       typeof follower === 'string' &&
       typeof session === 'string' &&
-      isWhole(number) &&
-      isWhole(waitMs) &&
+      isCount(number) &&
+      isCount(waitMs) &&
       isListOf(questions, isQuestion) &&
-      isListOf(withdrawn, isWhole),
+      isListOf(withdrawn, isCount),
     isAnswer: (answer) => {
       const { answers, returned } = fieldsOf<PollAnswer>(answer)
-      return isListOf(answers, areChanges) && isListOf(returned, isWhole)
+      return isListOf(answers, areChanges) && isListOf(returned, isCount)
     },
   },
 })
@@ -52,7 +43,7 @@ export function isChangesCursor(value: unknown): value is ChangesCursor {
 /** The filter is checked when it is used. */
 function isQuestion(value: unknown): boolean {
   const { id, from } = fieldsOf<PollQuestion>(value)
-  return isWhole(id) && (from === undefined || isChangesCursor(from))
+  return isCount(id) && (from === undefined || isChangesCursor(from))
 }
 
 function areChanges(answer: unknown): boolean {
@@ -66,10 +57,4 @@ function areRounds(rounds: unknown, marks: Uint8Array): boolean {
   return rounds instanceof Uint8Array && rounds.length === count * ROUND_BYTES
 }
 
-function isWhole(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0
-}
 
-function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
-  return Array.isArray(value) && value.every(isItem)
-}

@@ -1,11 +1,5 @@
 import { type Holdings, minimumMovement } from '@cassiopeia/placement'
-import type {
-  ClusterMap,
-  MembersPlan,
-  PlannedDatacenter,
-  PlannedMember,
-  TargetPlacement,
-} from '@cassiopeia/protocol'
+import { type ClusterMap, type MembersPlan, type PlannedDatacenter, type PlannedMember, type TargetPlacement, sum } from '@cassiopeia/protocol'
 import { GoalRows } from '../../topology/goal-rows'
 import type { PlanFacts } from './plan-input'
 import { holdingsOf } from './plan-tables'
@@ -210,6 +204,3 @@ function partitionSizes(map: ClusterMap, counted: readonly Counted[], facts: Pla
   return weights.map((weight) => (weighed === 0 ? 0 : (bytes * weight) / weighed))
 }
 
-function sum(numbers: readonly number[]): number {
-  return numbers.reduce((total, each) => total + each, 0)
-}

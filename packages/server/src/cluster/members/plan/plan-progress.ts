@@ -125,9 +125,6 @@ function stepOf(
   return move?.stage === 'joining' && partIn(move.scheme) !== undefined ? 'count' : 'prove'
 }
 
-export function planProgress(map: ClusterMap): PlanProgress {
-  return new PlanProgressCount().of(map)
-}
 
 /**
  * Whether two maps belong to the same change of members: both have the same placement before and

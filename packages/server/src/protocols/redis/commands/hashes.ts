@@ -8,10 +8,12 @@ import { scanMembers } from '../data-types/large/member-pages'
 import { isMember, removeMembers } from '../data-types/large/set'
 import { seedOnce } from '../data-types/picks'
 import { inForms } from '../in-forms'
-import { type KeyPlan, keyCommand } from '../key-command'
+import { type KeyPlan, keyCommandsOf } from '../key-command'
 import { parseInteger } from '../protocol/integers'
 import { syntaxError, wrongCount } from '../protocol/refusals'
 import { OK, Pairs, type Reply } from '../protocol/reply'
+
+const command = keyCommandsOf('hash', /^(hdel|hsetnx)$/)
 
 const FIELD = argument('field')
 const ENTRIES = many(block('data', FIELD, VALUE))
@@ -150,19 +152,6 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
   ),
 ]
 
-function command(
-  name: string,
-  arity: number,
-  flags: readonly string[],
-  since: string,
-  args: NonNullable<CommandSpec['arguments']>,
-  summary: string,
-  plan: KeyPlan,
-): CommandSpec {
-  const mayBeIdle = name === 'hdel' || name === 'hsetnx'
-  const spec = { name, arity, flags, since, arguments: args, summary, plan, mayBeIdle }
-  return keyCommand({ ...spec, group: 'hash' })
-}
 
 function setting(
   name: string,

@@ -1,5 +1,5 @@
 import { nextTurn } from '@cassiopeia/env'
-import { isLocalLevel, KeyMap } from '@cassiopeia/protocol'
+import { isLocalLevel, KeyMap, sum } from '@cassiopeia/protocol'
 import { argument, many, optional } from '../arguments/command-arguments'
 import { Glob } from '../arguments/glob'
 import type { CommandSpec } from '../command'
@@ -29,9 +29,6 @@ async function subscribersOf(
   return [channels.subscribersOf(names, isListing), ...others]
 }
 
-function sumOf(counts: readonly number[]): number {
-  return counts.reduce((sum, count) => sum + count, 0)
-}
 
 const SUBCOMMANDS: Subcommands = {
   channels: {
@@ -53,14 +50,14 @@ const SUBCOMMANDS: Subcommands = {
     summary: 'Returns how many clients have subscribed to each channel.',
     run: async ({ gateway }, names) => {
       const found = await subscribersOf(gateway, names)
-      return names.flatMap((name, i) => [name, sumOf(found.map(({ counts }) => counts[i]!))])
+      return names.flatMap((name, i) => [name, sum(found.map(({ counts }) => counts[i]!))])
     },
   },
   numpat: {
     arity: 2,
     summary: 'Returns how many patterns clients have subscribed to.',
     run: async ({ gateway }) => {
-      return sumOf((await subscribersOf(gateway, [])).map(({ patterns }) => patterns))
+      return sum((await subscribersOf(gateway, [])).map(({ patterns }) => patterns))
     },
   },
 }

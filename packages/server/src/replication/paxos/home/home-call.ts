@@ -1,4 +1,4 @@
-import { CassioError, isSerial } from '@cassiopeia/protocol'
+import { CassioError, isSerial, isListOf } from '@cassiopeia/protocol'
 import { fieldsOf } from '../../../cluster/topology/peer-interface'
 import { isCell, isKey } from '../steps/step-format'
 
@@ -66,6 +66,3 @@ export function changedIn(result: unknown): readonly Buffer[] {
   return Array.isArray(changed) ? changed.filter(isKey) : []
 }
 
-function isListOf(list: unknown, isItem: (item: unknown) => boolean): boolean {
-  return Array.isArray(list) && list.every(isItem)
-}

@@ -1,36 +1,4 @@
-import {
-  BoundedMap,
-  CELL_STAMP_AT,
-  CellFlag,
-  cellExpiryMs,
-  cellFlags,
-  cellKind,
-  cellValue,
-  type DoneOperation,
-  invariant,
-  isExpired,
-  isLocked,
-  isSerial,
-  isTombstone,
-  type KeyLock,
-  type KeyOwner,
-  type Moment,
-  makeSerialCell,
-  momentOf,
-  NEVER,
-  NO_STAMP,
-  ownerAfter,
-  pack,
-  RESULT_BYTES_MAX,
-  type SerialAnswer,
-  type SerialRecord,
-  type StampText,
-  type StoredValue,
-  serialRecordOf,
-  serialStateOf,
-  stampText,
-  unpack,
-} from '@cassiopeia/protocol'
+import { BoundedMap, CELL_STAMP_AT, CellFlag, cellExpiryMs, cellFlags, cellKind, cellValue, type DoneOperation, invariant, isExpired, isLocked, isSerial, isTombstone, type KeyLock, type KeyOwner, type Moment, makeSerialCell, momentOf, NEVER, NO_STAMP, ownerAfter, pack, RESULT_BYTES_MAX, type SerialAnswer, type SerialRecord, type StampText, type StoredValue, serialRecordOf, serialStateOf, stampText, unpack, stampTextMs } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../headers/element-session'
 import { isLater } from '../../replica/promises'
 
@@ -171,7 +139,6 @@ export const REMEMBERED_MAX = 64
 /** The node that coordinates a key remembers this many of its operations (see `newHistories`). */
 const HISTORY_MAX = 1_024
 const REMEMBERED_MS = 60_000
-const MS_DIGITS = 12
 const NOTHING = Buffer.alloc(0)
 /** The kept result of a plain write has one byte more than others, which marks it. */
 const PLAIN_RESULT_BYTES = 10
@@ -435,10 +402,10 @@ function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | unde
 function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord {
   const { changed, fence, owner, precedence, lock, done } = record
   if (done.length === 0) return record
-  const oldestMs = Math.max(0, msOf(at) - REMEMBERED_MS)
+  const oldestMs = Math.max(0, stampTextMs(at) - REMEMBERED_MS)
   // The oldest are first.
   let from = Math.max(0, done.length - max)
-  while (from < done.length && msOf(done[from]!.at) < oldestMs) from += 1
+  while (from < done.length && stampTextMs(done[from]!.at) < oldestMs) from += 1
   if (from > 0 && isAllPlain(record)) {
     // The oldest write that is kept stands for a plain cell, so plain writes can still be repeated.
     const plain = done.slice(Math.min(from, done.length - 1))
@@ -451,9 +418,6 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   return { changed, since, fence, owner, precedence, lock, done: kept }
 }
 
-function msOf(moment: Moment): number {
-  return Number.parseInt(moment.slice(0, MS_DIGITS), 16)
-}
 
 /**
  * Whether all changes since some plain write were plain writes, too, as far as the record shows.

@@ -4,7 +4,7 @@ import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protoc
 import { amount, chooseSeed, replayCommand } from '../../../../../../test/seed'
 import { byTier } from '../../../../../../test/tiers'
 import { cancelChange, planChange } from '../../../../src/cluster/members/plan/plan'
-import { PlanProgressCount, planProgress } from '../../../../src/cluster/members/plan/plan-progress'
+import { PlanProgressCount } from '../../../../src/cluster/members/plan/plan-progress'
 import { ClusterView } from '../../../../src/cluster/topology/cluster-view'
 import { allRows } from '../../../../src/cluster/topology/map-change'
 import { RebalancerWorld } from '../rebalance/rebalancer-world'
@@ -77,7 +77,7 @@ function live(seed: number, settled: Moved, underWay: Moved): void {
   world.run()
   const { map } = world
   expect([map.rows.size, map.before]).toEqual([0, undefined])
-  expect(planProgress(map)).toEqual({ total: 0, done: 0, waiting: new Map() })
+  expect(new PlanProgressCount().of(map)).toEqual({ total: 0, done: 0, waiting: new Map() })
 }
 
 /** What a node works out from one map to the next must be what it would see in the latest alone. */
@@ -88,7 +88,7 @@ class Follower {
   constructor(private readonly random: KeyedRandom) {}
 
   check(map: ClusterMap): void {
-    expect(this.progress.of(map)).toEqual(planProgress(map))
+    expect(this.progress.of(map)).toEqual(new PlanProgressCount().of(map))
     const own = this.view === undefined ? map.members[0]!.id : map.seats[this.view.ownIndex]!
     const isMember = map.members.some(({ id }) => id === own)
     this.view = isMember ? new ClusterView(map, own, new Map(), this.view) : undefined

@@ -3,10 +3,12 @@ import { parseCountFrom, parseIndex } from '../../arguments/data-arguments'
 import type { CommandSpec } from '../../command'
 import * as large from '../../data-types/large/list'
 import * as list from '../../data-types/list'
-import { type KeyPlan, keyCommand } from '../../key-command'
+import { keyCommandsOf } from '../../key-command'
 import { refusal, syntaxError, wrongCount } from '../../protocol/refusals'
 import { NO_ARRAY, OK } from '../../protocol/reply'
 import { LISTS, popping, pushing } from './list-operations'
+
+const command = keyCommandsOf('list', /pop|pushx|lrem|ltrim/)
 
 const ELEMENT = argument('element')
 const INDEX = argument('index', 'integer')
@@ -136,19 +138,6 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
   ),
 ]
 
-function command(
-  name: string,
-  arity: number,
-  flags: readonly string[],
-  since: string,
-  args: NonNullable<CommandSpec['arguments']>,
-  summary: string,
-  plan: KeyPlan,
-): CommandSpec {
-  const mayBeIdle = /pop|pushx|lrem|ltrim/.test(name)
-  const spec = { name, arity, flags, since, arguments: args, summary, plan, mayBeIdle }
-  return keyCommand({ ...spec, group: 'list' })
-}
 
 function pushCommand(name: string, side: list.Side, since: string, summary: string): CommandSpec {
   const flags = ['write', 'denyoom', 'fast']

@@ -8,12 +8,14 @@ import * as large from '../../data-types/large/set'
 import { seedOnce } from '../../data-types/picks'
 import * as sets from '../../data-types/set'
 import { inForms } from '../../in-forms'
-import { type KeyPlan, keyCommand } from '../../key-command'
+import { keyCommandsOf } from '../../key-command'
 import { multiKeyCommand } from '../../multi-key-command'
 import { syntaxError } from '../../protocol/refusals'
 import type { Reply } from '../../protocol/reply'
 import { TWO_KEYS } from '../lists/list-moves'
 import { SET_ALGEBRA_COMMANDS } from './set-algebra'
+
+const command = keyCommandsOf('set', /./)
 
 const MEMBER = argument('member')
 const COUNT = argument('count', 'integer')
@@ -130,18 +132,6 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-function command(
-  name: string,
-  arity: number,
-  flags: readonly string[],
-  since: string,
-  args: NonNullable<CommandSpec['arguments']>,
-  summary: string,
-  plan: KeyPlan,
-): CommandSpec {
-  const spec = { name, arity, flags, since, arguments: args, summary, plan, mayBeIdle: true }
-  return keyCommand({ ...spec, group: 'set' })
-}
 
 function adding(members: readonly Buffer[]): KeyOperation<Reply> {
   return changing(

@@ -15,7 +15,7 @@ import type { Present } from '../../data-types/sorted-members'
 import * as sorted from '../../data-types/sorted-set'
 import * as ranges from '../../data-types/sorted-set-ranges'
 import { inForms } from '../../in-forms'
-import { type KeyPlan, keyCommand } from '../../key-command'
+import { type KeyPlan, keyCommandsOf } from '../../key-command'
 import { refusal, syntaxError } from '../../protocol/refusals'
 import { Double, Pairs, type Reply } from '../../protocol/reply'
 import { changingSorted, readingSorted } from './sorted-set-operations'
@@ -149,20 +149,7 @@ function command(
   plan: KeyPlan,
 ): CommandSpec {
   const since = SINCE[name] ?? '1.2.0'
-  const group = 'sorted-set'
-  const mayBeIdle = /rem|pop/.test(name)
-  const spec = {
-    name,
-    arity,
-    flags,
-    group,
-    since,
-    arguments: args,
-    summary,
-    plan,
-    mayBeIdle,
-  } as const
-  return keyCommand(spec)
+  return keyCommandsOf('sorted-set', /rem|pop/)(name, arity, flags, since, args, summary, plan)
 }
 
 function same(reply: Reply): Reply {

@@ -17,11 +17,13 @@ import {
   type Overflow,
 } from '../../data-types/bit-field'
 import * as bits from '../../data-types/bitmap'
-import { type KeyPlan, keyCommand, textOf, textValue } from '../../key-command'
+import { textOf, textValue, keyCommandsOf } from '../../key-command'
 import { multiKeyCommand } from '../../multi-key-command'
 import { parseInteger } from '../../protocol/integers'
 import { refusal, syntaxError } from '../../protocol/refusals'
 import type { Reply } from '../../protocol/reply'
+
+const command = keyCommandsOf('string')
 
 /** The largest number of bits that a text can have in Redis. */
 const BITS_MAX = 2 ** 32
@@ -168,17 +170,6 @@ export const BITMAP_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-function command(
-  name: string,
-  arity: number,
-  flags: readonly string[],
-  since: string,
-  args: NonNullable<CommandSpec['arguments']>,
-  summary: string,
-  plan: KeyPlan,
-): CommandSpec {
-  return keyCommand({ name, arity, flags, group: 'string', since, arguments: args, summary, plan })
-}
 
 /** Changes a text, after extending it so that it contains `bitsMin` bits. The expiry time stays. */
 function changing(
