@@ -1,7 +1,7 @@
 import { type HttpClientResponse, KeyedRandom, Simulation } from '@cassiopeia/env'
 import { testSeeds } from '../../../test/seed'
 import { openBucket, SimS3 } from '../src'
-import { parseListing } from '../src/s3/listing'
+import { parseListing } from '../src/s3/s3-bucket'
 import { all, compareWithModel } from './model'
 
 const BYTES = Buffer.from('bytes')

@@ -1,9 +1,9 @@
+import { sum } from '@cassiopeia/protocol'
 import { fairShares, leastFor, mostFor, sharesOf } from './fair-share'
 import { type Holdings, holds, newcomersTo } from './holdings'
 import type { PlacementMember, PlacementOptions } from './member'
 import type { PlacementTable } from './placement-table'
 import { layoutOf } from './rack-rule'
-import { sum } from '@cassiopeia/protocol'
 
 export interface Balance {
   /** The load of the fullest member relative to its fair share: 1 is perfect. */

@@ -1,6 +1,6 @@
+import { sum } from '@cassiopeia/protocol'
 import type { PlacementMember, PlacementOptions } from './member'
 import { type Layout, layoutOf } from './rack-rule'
-import { sum } from '@cassiopeia/protocol'
 
 /**
  * How far a member may be from its fair share, as a fraction of that share, before data is moved

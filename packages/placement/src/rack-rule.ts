@@ -1,5 +1,5 @@
-import { checkMembers, type PlacementMember, type PlacementOptions } from './member'
 import { sum } from '@cassiopeia/protocol'
+import { checkMembers, type PlacementMember, type PlacementOptions } from './member'
 
 /**
  * The members of a placement sorted by id, and how many replicas of a partition each rack may and
@@ -65,4 +65,3 @@ export function layoutOf(unordered: readonly PlacementMember[], options: Placeme
     rackMost: racks.map((rack) => Math.min(level, rack.length)),
   }
 }
-

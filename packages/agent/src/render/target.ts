@@ -191,4 +191,3 @@ export class Target {
     return this.disk.syncDirectory(this.stem.replace(/[/\\][^/\\]+$/, '') || '/')
   }
 }
-

@@ -6,7 +6,12 @@ import type {
   StoredValue,
 } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
-import { type CassioError, type ConsistencyLevel, DATA_TYPE_BYTES_MAX, totalLength } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  type ConsistencyLevel,
+  DATA_TYPE_BYTES_MAX,
+  totalLength,
+} from '@cassiopeia/protocol'
 import { CollectionDigest } from './collection-digest'
 import { retried } from './retried'
 
@@ -55,7 +60,6 @@ export function* groupsOf<Item>(
   }
   if (from < items.length) yield items.slice(from)
 }
-
 
 /** Reads a key as it is stored. @returns 'large' for a collection that must be read in pages. */
 export function readEntry(

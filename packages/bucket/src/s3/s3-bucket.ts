@@ -10,9 +10,9 @@ import {
 } from '../bucket'
 import { checkFolder, checkName, checkObject, isOwnName } from '../names'
 import { errorCodeOf } from './failures'
-import { type ListingPage, parseListing } from './listing'
 import { type S3Ports, S3Requests } from './s3-requests'
 import type { Variables } from './settings'
+import { elementsOf, textOf } from './xml'
 
 /** A page has at most 1,000 keys of 1,024 bytes, each escaped. */
 const LISTING_BYTES_MAX = 8 * 1024 * 1024
@@ -137,4 +137,33 @@ function acceptObject(
   const isWhole = body.length >= Math.min(length, Number(size) - offset)
   const isRight = status === 206 && Number(first) === offset && isWhole
   return isRight ? { result: body.subarray(0, length) } : undefined
+}
+
+/** One answer to ListObjectsV2. Names are whole keys. */
+interface ListingPage {
+  readonly objects: readonly ListedObject[]
+  readonly folders: readonly string[]
+  /** The token for the next page. A page may be empty although there is one. */
+  readonly next: string | undefined
+}
+
+/**
+ * A listing that seems complete and is not would let retention delete what a chain needs. So a
+ * page counts only if it is whole and says whether it is the last.
+ * @returns undefined for anything else.
+ */
+export function parseListing(xml: string): ListingPage | undefined {
+  if (!xml.trimEnd().endsWith('</ListBucketResult>')) return undefined
+  const truncated = textOf(xml, 'IsTruncated')
+  const next = truncated === 'true' ? textOf(xml, 'NextContinuationToken') : undefined
+  if (truncated !== 'false' && !next) return undefined
+  const objects: ListedObject[] = []
+  for (const entry of elementsOf(xml, 'Contents')) {
+    const [name, size] = [textOf(entry, 'Key'), textOf(entry, 'Size')]
+    if (name === undefined || !/^\d{1,15}$/.test(size ?? '')) return undefined
+    objects.push({ name, bytes: Number(size) })
+  }
+  const folders = elementsOf(xml, 'CommonPrefixes').map((entry) => textOf(entry, 'Prefix'))
+  if (!folders.every((folder) => folder !== undefined)) return undefined
+  return { objects, folders, next }
 }

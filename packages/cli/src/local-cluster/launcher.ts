@@ -1,3 +1,4 @@
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { NodeUsage } from '@cassiopeia/env'
 import { CassioError, type NodeCause } from '@cassiopeia/protocol'
@@ -5,7 +6,6 @@ import { MMAP_THRESHOLD, needsMmapThreshold, type Total } from '../commands/node
 import { renderLogLine } from '../output/log-line'
 import { plainStyle } from '../output/style'
 import { formatDuration, parseBytes } from '../output/units'
-import { logTail } from './log-tail'
 import { type ClusterPlan, nodeArguments, nodeEnvironment } from './node-arguments'
 import { type Formed, type NodeExit, NodeProcess } from './node-process'
 import { nodeLogPath } from './state-file'
@@ -209,4 +209,30 @@ function totalOf({ nodeFlags }: ClusterPlan, environment: NodeJS.ProcessEnv): To
   }
   const { bytes, source } = new NodeUsage().memoryLimit()
   return { totalBytes: bytes / Number(environment.CASSIO_NODES_ON_MACHINE), source }
+}
+
+const TAIL_BYTES_MAX = 16 * 1024
+
+/**
+ * The last lines of a log after the offset `from`, without reading all of it; empty if there is no
+ * log.
+ */
+export function logTail(path: string, lineCount: number, from = 0): string[] {
+  let descriptor: number
+  try {
+    descriptor = openSync(path, 'r')
+  } catch {
+    return []
+  }
+  try {
+    const { size } = fstatSync(descriptor)
+    // A shorter file was rotated since.
+    const length = Math.min(size < from ? size : size - from, TAIL_BYTES_MAX)
+    const bytes = Buffer.alloc(length)
+    const read = readSync(descriptor, bytes, 0, length, size - length)
+    const text = bytes.toString('utf8', 0, read).trimEnd()
+    return text === '' ? [] : text.split('\n').slice(-lineCount)
+  } finally {
+    closeSync(descriptor)
+  }
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { isRunning, startIdentified } from '@cassiopeia/env'
 import { IS_WINDOWS, testIf } from '../../../../test/needs'
 import { newStopPipe } from '../../../env/src/node/process/stop-pipe'
-import { logTail } from '../../src/local-cluster/log-tail'
+import { logTail } from '../../src/local-cluster/launcher'
 import { readState, writeState } from '../../src/local-cluster/state-file'
 import { isNodeRunning, stopCluster, stopProcesses } from '../../src/local-cluster/stop-processes'
 

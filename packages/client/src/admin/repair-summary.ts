@@ -1,4 +1,9 @@
-import { type CassioError, type ErrorCode, type RepairProgress, isCount } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  type ErrorCode,
+  isCount,
+  type RepairProgress,
+} from '@cassiopeia/protocol'
 import { protocolError } from '../dispatch/answers'
 
 /** Adds up what the nodes report of a repair. Pure. */
@@ -156,7 +161,6 @@ export function parseProgress(result: unknown): RepairProgress {
   if (!isValid) throw protocolError('the answer is not a progress report of a repair')
   return progress
 }
-
 
 /** Several nodes may report the same failure. */
 function merge(failures: readonly RepairFailure[]): RepairFailure[] {

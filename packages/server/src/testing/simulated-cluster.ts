@@ -1,5 +1,12 @@
-import { type Ports, type SimProcess, Simulation, type SimulationOptions } from '@cassiopeia/env'
+import {
+  type Ports,
+  type ProcessorCost,
+  type SimProcess,
+  Simulation,
+  type SimulationOptions,
+} from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import type { Counters } from '../base/common/counters'
 import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
 import { startNode } from '../node/start-node'
@@ -9,7 +16,6 @@ import type { ClusterOptions } from './cluster-options'
 import { warnOfNodeOptions } from './cluster-options'
 import { LongLinks } from './long-links'
 import { MemberChanges } from './member-changes'
-import { processorCost, stepsOf } from './node-work'
 import { until } from './until'
 
 const PORT = 9000
@@ -341,4 +347,15 @@ function standstillError(): Error {
     'the simulated cluster stands still: its time passes only in cluster.run(…) and cluster.advance(…), ' +
       'so what waits for it must happen inside run, as in: await cluster.run(client.get(key))',
   )
+}
+
+/** Rough costs of a node's work on a processor that is `factor` times slower than a real one. */
+function processorCost(factor: number): ProcessorCost {
+  return { eventMs: 0.01 * factor, kibMs: 0.002 * factor, stepMs: 0.001 * factor }
+}
+
+/** The steps that a node has done. A request that it refuses costs one. */
+function stepsOf(counters: Counters): number {
+  const { requests, reads, writes, cellsTaken, serialReads, serialWrites } = counters
+  return requests + 4 * (reads + writes) + 3 * cellsTaken + 100 * (serialReads + serialWrites)
 }

@@ -1,9 +1,9 @@
+import { sumOf } from '@cassiopeia/protocol'
 import { PURGED_SHARE } from '../table/partition-set'
 import { storedBytes, type TableInfo } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
 import { bottomOf, diskBytesOf, isSeries, plainBytesOf, type SizedInfo, weightOf } from './sizes'
 import { groupDisjoint, pickTier } from './tiers'
-import { sumOf } from '@cassiopeia/protocol'
 
 /** The properties of a table that the picker uses. */
 export type PickedInfo = SizedInfo &
@@ -412,4 +412,3 @@ function storedBytesOf(run: DataRun): number {
 function valueBytesOf({ tables }: DataRun): number {
   return sumOf(tables, ({ info }) => storedBytes(info) - info.bytes)
 }
-

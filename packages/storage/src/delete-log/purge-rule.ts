@@ -1,4 +1,4 @@
-import { CELL_STAMP_AT, compareStamps, STAMP_BYTES, bufferOf } from '@cassiopeia/protocol'
+import { bufferOf, CELL_STAMP_AT, compareStamps, STAMP_BYTES } from '@cassiopeia/protocol'
 import type { PurgeConditions } from '../jobs/job'
 
 /**
@@ -29,4 +29,3 @@ export class PurgeRule {
     )
   }
 }
-

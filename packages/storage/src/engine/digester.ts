@@ -1,13 +1,12 @@
 import type { Timer, Timers, WorkerHandle } from '@cassiopeia/env'
-import { stampMs } from '@cassiopeia/protocol'
+import { cellKey, stampMs } from '@cassiopeia/protocol'
 import type { DigestRequest, PartitionDigest } from '../digest/digest'
 import { type DigestPage, type DigestPageRequest, lowestFloorMsOf } from '../digest/digest-page'
-import { NO_PART } from '../digest/page-builder'
+import { NO_PART, PageBuilder } from '../digest/page-builder'
 import type { DigestJob, DigestPageJob, DigestPageResult, DigestResult } from '../jobs/job'
 import type { StoreSettings } from '../options'
-import type { CellStore } from '../store'
+import { type CellStore, Visit } from '../store'
 import { gatherMemory, type ScanMemory } from './digest-memory'
-import { salvagedPage } from './salvaged-page'
 import type { TableSet } from './versions/table-set'
 import type { LiveTable } from './versions/version'
 
@@ -180,4 +179,30 @@ function checkRequest({ partitions, provenMs }: DigestRequest, count: number): v
       `provenMs has ${provenMs.length} entries for ${partitions.length} partitions`,
     )
   }
+}
+
+/**
+ * Computes a page of a digest from the cells that damage has left. It runs on the event loop, by
+ * the same scan that later fetches these cells. The jobs of threads stop at damage.
+ */
+async function salvagedPage(
+  request: DigestPageRequest,
+  scanRange: CellStore['scanRange'],
+): Promise<DigestPage> {
+  const builder = new PageBuilder(request)
+  let until: Uint8Array | undefined
+  for (const [i, partition] of request.partitions.entries()) {
+    const afterKey = i === 0 ? request.afterKey && Buffer.from(request.afterKey) : undefined
+    const range = { partitions: [partition], afterKey, withoutValues: true, skipsDamage: true }
+    builder.begin()
+    await scanRange(range, (cell, at) => {
+      builder.add(cell, at)
+      if (!builder.isFull) return Visit.next
+      until = new Uint8Array(cellKey(cell, at))
+      return Visit.stop
+    })
+    builder.end(false)
+    if (builder.isFull) break
+  }
+  return builder.take(until)
 }

@@ -1,3 +1,4 @@
+import { sumOf } from '@cassiopeia/protocol'
 import type { LogWriter } from '../commit-log/writer'
 import type { StoreStats } from '../store'
 import { storedBytes, TableKind } from '../table/table-info'
@@ -8,7 +9,6 @@ import type { StagingMemory } from './flush/staging'
 import type { CellCache } from './read/cell-cache'
 import type { Committer } from './write/committer'
 import type { Throttle } from './write/throttle'
-import { sumOf } from '@cassiopeia/protocol'
 
 export interface StatsSources {
   readonly parts: EngineParts
@@ -35,7 +35,8 @@ export function statsOf(engine: StatsSources): StoreStats {
   const { blockBytes, filterBytes, indexBytes } = cache
   return {
     cells: sumOf(indexes, ({ keys }) => keys) + sumOf(infos, ({ cells }) => cells),
-    tombstones: sumOf(indexes, ({ tombstones }) => tombstones) + sumOf(deletes, ({ cells }) => cells),
+    tombstones:
+      sumOf(indexes, ({ tombstones }) => tombstones) + sumOf(deletes, ({ cells }) => cells),
     cellBytes:
       sumOf(indexes, ({ cellBytes }) => cellBytes) + sumOf(infos, ({ cellBytes }) => cellBytes),
     memoryBytes: inMemory + spare + engine.cells.bytes + blockBytes + filterBytes + indexBytes,
@@ -83,4 +84,3 @@ export function statsOf(engine: StatsSources): StoreStats {
     recovered,
   }
 }
-

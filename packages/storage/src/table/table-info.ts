@@ -1,7 +1,7 @@
+import { bufferOf } from '@cassiopeia/protocol'
 import type { ValueFileId } from '../values/value-file-id'
 import type { BeginningRule } from './filters/beginnings'
 import type { Position } from './position'
-import { bufferOf } from '@cassiopeia/protocol'
 
 /** The contents of a table: cells with values, or the tombstones of the delete log. */
 export const TableKind = Object.freeze({ data: 1, tombstones: 2 })
@@ -105,4 +105,3 @@ export function reviveTableInfo(info: TableInfo): TableInfo {
 export function revivePosition(position: Position): Position {
   return { partition: position.partition, key: bufferOf(position.key) }
 }
-

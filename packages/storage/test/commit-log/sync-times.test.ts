@@ -1,4 +1,4 @@
-import { SyncTimes } from '../../src/commit-log/sync-times'
+import { SyncTimes } from '../../src/commit-log/writer'
 
 test('sync times: a slow one is reported while it runs, and for 30 to 60 seconds after it', () => {
   const times = new SyncTimes()

@@ -147,7 +147,6 @@ async function readLatest(disk: Disk, path: string): Promise<number> {
   return latestMs
 }
 
-
 function encodeEntry(ms: number): Buffer {
   const entry = Buffer.alloc(ENTRY_BYTES)
   entry.writeUInt32BE(MAGIC, 0)

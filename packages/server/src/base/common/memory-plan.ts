@@ -295,7 +295,6 @@ function countedBytes(budgets: readonly Entry[], sizes: Sizes): number {
   return sumOf(budgets, ({ name, copies = 1 }) => sizes[name] * copies)
 }
 
-
 function wholeMib(bytes: number): number {
   return Math.floor(bytes / MIB) * MIB
 }

@@ -105,7 +105,17 @@ export function keyCommandsOf(group: CommandSpec['group'], idleNames?: RegExp) {
     plan: KeyPlan,
   ): CommandSpec => {
     const mayBeIdle = idleNames?.test(name) === true
-    return keyCommand({ name, arity, flags, group, since, arguments: args, summary, plan, mayBeIdle })
+    return keyCommand({
+      name,
+      arity,
+      flags,
+      group,
+      since,
+      arguments: args,
+      summary,
+      plan,
+      mayBeIdle,
+    })
   }
 }
 

@@ -119,7 +119,8 @@ export class WriteCoordinator implements WriteSink {
     const bytes = cellSize(cell, at)
     if (!shared.admits(requester, token, bytes, Verb.write, level)) return
     const refusal =
-      this.keyspaceRefusal(cell, at) ?? (hasGivenStamp(cell, at) ? undefined : shared.stampRefusal())
+      this.keyspaceRefusal(cell, at) ??
+      (hasGivenStamp(cell, at) ? undefined : shared.stampRefusal())
     if (refusal !== undefined) {
       shared.refuse(requester, token, Verb.write, level, refusal)
       return
@@ -610,4 +611,3 @@ export class WriteCoordinator implements WriteSink {
     return operation instanceof WriteOperation ? operation : undefined
   }
 }
-

@@ -1,4 +1,18 @@
-import { CassioError, CELL_STAMP_AT, type ConsistencyCode, ConsistencyLevel, KeyMap, momentOf, NO_STAMP, STAMP_COUNTER_MAX, type StampText, type StoredValue, sha256Hex, stampText, stampTextMs } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  KeyMap,
+  momentOf,
+  NO_STAMP,
+  STAMP_COUNTER_MAX,
+  type StampText,
+  type StoredValue,
+  sha256Hex,
+  stampText,
+  stampTextMs,
+} from '@cassiopeia/protocol'
 import { ChangeList } from './change-list'
 import { type CellSource, ElementReader } from './element-reader'
 import type { Generation } from './generation'

@@ -1,6 +1,24 @@
 import { ConcurrencyLimit, type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
-import { CELL_HEADER_BYTES, type ConsistencyCode, ConsistencyLevel, cellKeyLength, cellKind, cellValue, HEADER_KIND, HeaderField, isHomeIn, keyHash, keyspaceIdOfKey, keyspaceNumber, NO_STAMP, partitionOfToken, type StoredValue, tokenOfPartition, stampTextMs } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  cellKeyLength,
+  cellKind,
+  cellValue,
+  HEADER_KIND,
+  HeaderField,
+  isHomeIn,
+  keyHash,
+  keyspaceIdOfKey,
+  keyspaceNumber,
+  NO_STAMP,
+  partitionOfToken,
+  type StoredValue,
+  stampTextMs,
+  tokenOfPartition,
+} from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import { usesShortcut } from '../../base/common/shortcuts'
@@ -311,4 +329,3 @@ function placed(cell: Buffer, partition: number): PlacedCell {
     hash: keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0)),
   }
 }
-

@@ -350,4 +350,3 @@ function encodeAll(batches: readonly GatheredBatch[], seed: number, position: nu
     return encoded
   })
 }
-

@@ -1,4 +1,15 @@
-import { CassioError, CELL_STAMP_AT, cellKey, expiredTombstone, invariant, isTombstone, KeyMap, reconcile, stampMs, totalLength } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  cellKey,
+  expiredTombstone,
+  invariant,
+  isTombstone,
+  KeyMap,
+  reconcile,
+  stampMs,
+  totalLength,
+} from '@cassiopeia/protocol'
 import { isDeadIn } from '@cassiopeia/storage'
 import type { Participant } from './repair-calls'
 import type { Roster, Work } from './roster'
@@ -169,4 +180,3 @@ function* inBatches(cells: readonly Buffer[], bytesMax: number): Generator<Buffe
   }
   if (batch.length > 0) yield batch
 }
-

@@ -1,12 +1,25 @@
 import type { Clock } from '@cassiopeia/env'
-import { CassioError, cellKey, cellSize, isSerial, type PackedPage, type RepairCopy, type RepairPaged, type RepairRelay, type RepairSend, type RepairSent, reconcile, totalLength } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  cellKey,
+  cellSize,
+  isSerial,
+  type PackedPage,
+  type RepairCopy,
+  type RepairPaged,
+  type RepairRelay,
+  type RepairSend,
+  type RepairSent,
+  reconcile,
+  totalLength,
+} from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { RemoteRate } from '../../base/transport/remote-rate'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { hides } from '../replica/hides'
 import type { LocalReplica } from '../replica/local-replica'
-import { encodeEnds, parsePageParams, readPage } from '../replica/page-reader'
+import { encodeEnds, PAGE_BYTES_MAX, parsePageParams, readPage } from '../replica/page-reader'
 import {
   type Decide,
   decidedCells,
@@ -15,7 +28,6 @@ import {
   mustCheck,
   raisedAbove,
 } from './decided-cells'
-import { LinkBatches } from './link-batches'
 import { RELAYS, type RelayPeer } from './relay-calls'
 import type { RepairPeer } from './repair-calls'
 import { isHeir, maySalvage } from './salvage'
@@ -288,3 +300,34 @@ function repack(
   return { cells: Buffer.concat(kept), ends: encodeEnds(ends) }
 }
 
+const BYTES_MIN = 4 * 1024
+const BYTES_FIRST = 32 * 1024
+/** Messages grow while they are answered sooner than this, and shrink above the second time. */
+const QUICK_MS = 500
+const SLOW_MS = 1_000
+/** A message takes at most this share of a second's rate, so that others get their turns. */
+const RATE_SHARE = 1 / 8
+
+/**
+ * The size of messages with cells between datacenters. Heartbeats and clients' writes wait behind
+ * them, so they must be small on a slow link. On a fast one they must be large, because each costs
+ * a round trip. Pure.
+ */
+export class LinkBatches {
+  bytes: number
+  private readonly bytesMax: number
+
+  constructor(bytesPerSecondMax: number) {
+    const share = Math.floor(bytesPerSecondMax * RATE_SHARE)
+    this.bytesMax = Math.max(BYTES_MIN, Math.min(PAGE_BYTES_MAX, share))
+    this.bytes = Math.min(BYTES_FIRST, this.bytesMax)
+  }
+
+  /** Call it when a message has been answered, or has failed. */
+  note(bytes: number, tookMs: number): void {
+    if (tookMs > SLOW_MS) this.bytes = Math.max(BYTES_MIN, this.bytes >>> 1)
+    else if (tookMs < QUICK_MS && 2 * bytes >= this.bytes) {
+      this.bytes = Math.min(this.bytesMax, Math.ceil(this.bytes * 1.5))
+    }
+  }
+}

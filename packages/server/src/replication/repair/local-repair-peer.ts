@@ -1,5 +1,49 @@
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import { CassioError, CELL_HEADER_BYTES, CELL_STAMP_AT, CellFlag, cellFault, cellFlags, cellKey, cellKeyLength, cellSize, compareStamps, invariant, isExpired, isLocked, isTombstone, type KeyPromise, keyHash, type RepairApplied, type RepairApply, type RepairBegin, type RepairBegun, type RepairCells, type RepairCommit, type RepairDigested, type RepairDigests, type RepairFetch, type RepairLeaves, type RepairList, type RepairListed, type RepairMark, type RepairPage, type RepairPaged, type RepairPrepare, type RepairPrepared, type RepairPromise, type RepairPromised, type RepairPromises, type RepairRestore, type RepairSummed, type RepairSums, ReplicaOutcome, stampMs, WriteMode, bufferOf } from '@cassiopeia/protocol'
+import {
+  bufferOf,
+  CassioError,
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  CellFlag,
+  cellFault,
+  cellFlags,
+  cellKey,
+  cellKeyLength,
+  cellSize,
+  compareStamps,
+  invariant,
+  isExpired,
+  isLocked,
+  isTombstone,
+  type KeyPromise,
+  keyHash,
+  type RepairApplied,
+  type RepairApply,
+  type RepairBegin,
+  type RepairBegun,
+  type RepairCells,
+  type RepairCommit,
+  type RepairDigested,
+  type RepairDigests,
+  type RepairFetch,
+  type RepairLeaves,
+  type RepairList,
+  type RepairListed,
+  type RepairMark,
+  type RepairPage,
+  type RepairPaged,
+  type RepairPrepare,
+  type RepairPrepared,
+  type RepairPromise,
+  type RepairPromised,
+  type RepairPromises,
+  type RepairRestore,
+  type RepairSummed,
+  type RepairSums,
+  ReplicaOutcome,
+  stampMs,
+  WriteMode,
+} from '@cassiopeia/protocol'
 import {
   type CellStore,
   DIGEST_BYTES,
@@ -443,7 +487,6 @@ function isDamage(error: unknown): boolean {
 function hashOf(cell: Buffer): number {
   return keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
 }
-
 
 /** Whether the cell is the tombstone of a value that has expired. */
 function isEnded(cell: Buffer): boolean {

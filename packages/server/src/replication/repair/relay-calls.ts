@@ -1,4 +1,12 @@
-import { type PackedPage, type RepairCopy, type RepairRelay, type RepairSend, type RepairSent, isListOf, isCount } from '@cassiopeia/protocol'
+import {
+  isCount,
+  isListOf,
+  type PackedPage,
+  type RepairCopy,
+  type RepairRelay,
+  type RepairSend,
+  type RepairSent,
+} from '@cassiopeia/protocol'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 import { PAGE_BYTES_MAX } from '../replica/page-reader'
 import { isFilled } from './repair-calls'
@@ -41,4 +49,3 @@ export const RELAYS = new PeerInterface<RelayPeer>(
 function hasTargets({ to }: Fields): boolean {
   return isListOf(to, isCount) && to.length > 0
 }
-

@@ -1,4 +1,33 @@
-import { KEY_BYTES_MAX, type KeyPromise, type RepairApplied, type RepairApply, type RepairBegin, type RepairBegun, type RepairCells, type RepairCommit, type RepairDigested, type RepairDigests, type RepairFetch, type RepairLeaves, type RepairList, type RepairListed, type RepairMark, type RepairPage, type RepairPaged, type RepairPrepare, type RepairPrepared, type RepairPromise, type RepairPromised, type RepairPromises, type RepairRestore, type RepairSummed, type RepairSums, STAMP_BYTES, STAMP_MS_MAX, isListOf } from '@cassiopeia/protocol'
+import {
+  isListOf,
+  KEY_BYTES_MAX,
+  type KeyPromise,
+  type RepairApplied,
+  type RepairApply,
+  type RepairBegin,
+  type RepairBegun,
+  type RepairCells,
+  type RepairCommit,
+  type RepairDigested,
+  type RepairDigests,
+  type RepairFetch,
+  type RepairLeaves,
+  type RepairList,
+  type RepairListed,
+  type RepairMark,
+  type RepairPage,
+  type RepairPaged,
+  type RepairPrepare,
+  type RepairPrepared,
+  type RepairPromise,
+  type RepairPromised,
+  type RepairPromises,
+  type RepairRestore,
+  type RepairSummed,
+  type RepairSums,
+  STAMP_BYTES,
+  STAMP_MS_MAX,
+} from '@cassiopeia/protocol'
 import { DIGEST_BYTES, DIGEST_LEAVES, PAGE_LEAF_BYTES } from '@cassiopeia/storage'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
@@ -210,7 +239,6 @@ function isNumbers(value: unknown, length?: number): boolean {
     (length === undefined || value.length === length)
   )
 }
-
 
 /**
  * The replicas of one node in a comparison: this node or another. Failed calls throw CassioError.

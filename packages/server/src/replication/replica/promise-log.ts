@@ -1,4 +1,12 @@
-import { type Disk, type DiskFile, nextTurn, type Ports, type Timers, tuningOf, unlessMissing } from '@cassiopeia/env'
+import {
+  type Disk,
+  type DiskFile,
+  nextTurn,
+  type Ports,
+  type Timers,
+  tuningOf,
+  unlessMissing,
+} from '@cassiopeia/env'
 import {
   CassioError,
   copyBytes,
@@ -210,7 +218,6 @@ async function begin(
   const file = await disk.open(path, 'append')
   return { file, bytes: parts.reduce((sum, { length }) => sum + length, 0) }
 }
-
 
 function encode(promises: readonly OpenPromise[]): Buffer {
   const records = Buffer.allocUnsafe(

@@ -1,4 +1,12 @@
-import { BoundedMap, cellKey, invariant, KeyMap, quorum, type StampText, stampTextMs } from '@cassiopeia/protocol'
+import {
+  BoundedMap,
+  cellKey,
+  invariant,
+  KeyMap,
+  quorum,
+  type StampText,
+  stampTextMs,
+} from '@cassiopeia/protocol'
 import {
   type Change,
   isCounted,
@@ -191,4 +199,3 @@ export class ChangeVotes {
 function nameOf({ cell }: Change): string {
   return cellKey(cell, 0).toString('latin1')
 }
-

@@ -1,4 +1,15 @@
-import { ChangeMark, type ChangesAnswer, type ChangesCursor, type ChangesParams, type PollAnswer, type PollParams, type PollQuestion, ROUND_BYTES, isListOf, isCount } from '@cassiopeia/protocol'
+import {
+  ChangeMark,
+  type ChangesAnswer,
+  type ChangesCursor,
+  type ChangesParams,
+  isCount,
+  isListOf,
+  type PollAnswer,
+  type PollParams,
+  type PollQuestion,
+  ROUND_BYTES,
+} from '@cassiopeia/protocol'
 import { fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 
 /** A member whose changes a feed follows. */
@@ -56,5 +67,3 @@ function areRounds(rounds: unknown, marks: Uint8Array): boolean {
   const count = marks.filter((mark) => (mark & ChangeMark.atomic) !== 0).length
   return rounds instanceof Uint8Array && rounds.length === count * ROUND_BYTES
 }
-
-

@@ -1,6 +1,6 @@
 import { CELL_STAMP_AT, cellValue } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
-import { LinkBatches } from '../../../src/replication/repair/link-batches'
+import { LinkBatches } from '../../../src/replication/repair/cell-relay'
 import { connectClient, withCluster } from '../../node/support'
 import { contentsOf, insideOf, partitionOfKey } from '../streaming/contents'
 

@@ -1,5 +1,12 @@
 import { type Holdings, minimumMovement } from '@cassiopeia/placement'
-import { type ClusterMap, type MembersPlan, type PlannedDatacenter, type PlannedMember, type TargetPlacement, sum } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  type MembersPlan,
+  type PlannedDatacenter,
+  type PlannedMember,
+  sum,
+  type TargetPlacement,
+} from '@cassiopeia/protocol'
 import { GoalRows } from '../../topology/goal-rows'
 import type { PlanFacts } from './plan-input'
 import { holdingsOf } from './plan-tables'
@@ -203,4 +210,3 @@ function partitionSizes(map: ClusterMap, counted: readonly Counted[], facts: Pla
   }
   return weights.map((weight) => (weighed === 0 ? 0 : (bytes * weight) / weighed))
 }
-

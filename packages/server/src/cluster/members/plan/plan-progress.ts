@@ -125,7 +125,6 @@ function stepOf(
   return move?.stage === 'joining' && partIn(move.scheme) !== undefined ? 'count' : 'prove'
 }
 
-
 /**
  * Whether two maps belong to the same change of members: both have the same placement before and
  * after it.

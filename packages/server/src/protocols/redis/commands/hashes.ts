@@ -152,7 +152,6 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
   ),
 ]
 
-
 function setting(
   name: string,
   since: string,

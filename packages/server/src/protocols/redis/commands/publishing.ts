@@ -29,7 +29,6 @@ async function subscribersOf(
   return [channels.subscribersOf(names, isListing), ...others]
 }
 
-
 const SUBCOMMANDS: Subcommands = {
   channels: {
     arity: -2,

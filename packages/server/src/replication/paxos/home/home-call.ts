@@ -1,4 +1,4 @@
-import { CassioError, isSerial, isListOf } from '@cassiopeia/protocol'
+import { CassioError, isListOf, isSerial } from '@cassiopeia/protocol'
 import { fieldsOf } from '../../../cluster/topology/peer-interface'
 import { isCell, isKey } from '../steps/step-format'
 
@@ -65,4 +65,3 @@ export function changedIn(result: unknown): readonly Buffer[] {
   const { changed } = fieldsOf<{ readonly changed: unknown }>(result)
   return Array.isArray(changed) ? changed.filter(isKey) : []
 }
-

@@ -1,4 +1,37 @@
-import { BoundedMap, CELL_STAMP_AT, CellFlag, cellExpiryMs, cellFlags, cellKind, cellValue, type DoneOperation, invariant, isExpired, isLocked, isSerial, isTombstone, type KeyLock, type KeyOwner, type Moment, makeSerialCell, momentOf, NEVER, NO_STAMP, ownerAfter, pack, RESULT_BYTES_MAX, type SerialAnswer, type SerialRecord, type StampText, type StoredValue, serialRecordOf, serialStateOf, stampText, unpack, stampTextMs } from '@cassiopeia/protocol'
+import {
+  BoundedMap,
+  CELL_STAMP_AT,
+  CellFlag,
+  cellExpiryMs,
+  cellFlags,
+  cellKind,
+  cellValue,
+  type DoneOperation,
+  invariant,
+  isExpired,
+  isLocked,
+  isSerial,
+  isTombstone,
+  type KeyLock,
+  type KeyOwner,
+  type Moment,
+  makeSerialCell,
+  momentOf,
+  NEVER,
+  NO_STAMP,
+  ownerAfter,
+  pack,
+  RESULT_BYTES_MAX,
+  type SerialAnswer,
+  type SerialRecord,
+  type StampText,
+  type StoredValue,
+  serialRecordOf,
+  serialStateOf,
+  stampText,
+  stampTextMs,
+  unpack,
+} from '@cassiopeia/protocol'
 import type { ElementSession } from '../../headers/element-session'
 import { isLater } from '../../replica/promises'
 
@@ -417,7 +450,6 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   const since = last !== undefined && last.at > record.since ? last.at : record.since
   return { changed, since, fence, owner, precedence, lock, done: kept }
 }
-
 
 /**
  * Whether all changes since some plain write were plain writes, too, as far as the record shows.

@@ -3,6 +3,7 @@ import { judgeDeparture } from '../../../../src/cluster/members/departure'
 import { isFulfilled } from '../../../../src/cluster/members/plan/fulfilled'
 import { acceptLossCommand } from '../../../../src/cluster/members/plan/losses'
 import { cancelChange, planChange } from '../../../../src/cluster/members/plan/plan'
+import { PlanProgressCount } from '../../../../src/cluster/members/plan/plan-progress'
 import { targetChange } from '../../../../src/cluster/members/plan/plan-target'
 import { replicasOf } from '../../../../src/cluster/members/plan/replications'
 import { GoalRows } from '../../../../src/cluster/topology/goal-rows'
@@ -19,7 +20,6 @@ import {
   upgraded,
   withKeyspace,
 } from './plan-support'
-import { PlanProgressCount } from '../../../../src/cluster/members/plan/plan-progress'
 
 const EAST = ['a:1', 'b:1', 'c:1', 'd:1']
 const ADD_WEST = { add: ['west'], factors: { west: 3 } }
@@ -134,7 +134,10 @@ describe('plan: datacenters', () => {
     })
     const move = { stage: 'joining', joiner: -1, leaver: -1, factor: 3, scheme: scheme! } as const
     const counting = applyChange(begun, { epoch: begun.epoch, rows: [[0, { ...filled, move }]] })
-    expect(new PlanProgressCount().of(counting).steps![1]).toMatchObject({ step: 'count', partitions: 1 })
+    expect(new PlanProgressCount().of(counting).steps![1]).toMatchObject({
+      step: 'count',
+      partitions: 1,
+    })
   })
 })
 

@@ -1,8 +1,8 @@
 import { PlacementTable } from '@cassiopeia/placement'
 import type { ClusterMap } from '@cassiopeia/protocol'
 import { cancelChange, planChange } from '../../../../src/cluster/members/plan/plan'
-import { arrive, commit, factsOf, joined, makeMap, makeMember } from '../support'
 import { PlanProgressCount } from '../../../../src/cluster/members/plan/plan-progress'
+import { arrive, commit, factsOf, joined, makeMap, makeMember } from '../support'
 
 function phases(map: ClusterMap): string {
   return map.members.map(({ address, phase }) => `${address[0]}${phase?.[0] ?? ''}`).join(' ')
@@ -22,7 +22,11 @@ describe('plan of a change of members', () => {
     expect(phases(next)).toBe('a b c d ej')
     expect(holdersIn(next)).toEqual(['a', 'b', 'c', 'd'])
     expect([plan.replicas, plan.leastReplicas]).toEqual([768, 768])
-    expect(new PlanProgressCount().of(next)).toEqual({ total: 768, done: 0, waiting: new Map([[3, 768]]) })
+    expect(new PlanProgressCount().of(next)).toEqual({
+      total: 768,
+      done: 0,
+      waiting: new Map([[3, 768]]),
+    })
     expect(next.before?.placement).toEqual(grown.placement)
   })
 

@@ -138,7 +138,6 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
   ),
 ]
 
-
 function pushCommand(name: string, side: list.Side, since: string, summary: string): CommandSpec {
   const flags = ['write', 'denyoom', 'fast']
   const mustExist = name.endsWith('x')

@@ -132,7 +132,6 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-
 function adding(members: readonly Buffer[]): KeyOperation<Reply> {
   return changing(
     (present) => sets.sadd(present, members),

@@ -17,7 +17,7 @@ import {
   type Overflow,
 } from '../../data-types/bit-field'
 import * as bits from '../../data-types/bitmap'
-import { textOf, textValue, keyCommandsOf } from '../../key-command'
+import { keyCommandsOf, textOf, textValue } from '../../key-command'
 import { multiKeyCommand } from '../../multi-key-command'
 import { parseInteger } from '../../protocol/integers'
 import { refusal, syntaxError } from '../../protocol/refusals'
@@ -169,7 +169,6 @@ export const BITMAP_COMMANDS: readonly CommandSpec[] = [
     },
   }),
 ]
-
 
 /** Changes a text, after extending it so that it contains `bitsMin` bits. The expiry time stays. */
 function changing(
