@@ -6,12 +6,7 @@ import type {
   StoredValue,
 } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
-import {
-  type CassioError,
-  type ConsistencyLevel,
-  DATA_TYPE_BYTES_MAX,
-  totalLength,
-} from '@cassiopeia/protocol'
+import { type CassioError, type ConsistencyLevel, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 import { CollectionDigest } from './collection-digest'
 import { retried } from './retried'
 
@@ -51,7 +46,7 @@ export function* groupsOf<Item>(
 ): Generator<Item[], void> {
   let [from, bytes] = [0, 0]
   for (const [i, item] of items.entries()) {
-    const more = totalLength(item)
+    const more = bytesOf(item)
     if (i > from && (bytes + more > 2 * PAGE_BYTES || i - from === 2 * PAGE_ITEMS)) {
       yield items.slice(from, i)
       ;[from, bytes] = [i, 0]
@@ -59,6 +54,10 @@ export function* groupsOf<Item>(
     bytes += more
   }
   if (from < items.length) yield items.slice(from)
+}
+
+export function bytesOf(parts: readonly Buffer[]): number {
+  return parts.reduce((sum, { length }) => sum + length, 0)
 }
 
 /** Reads a key as it is stored. @returns 'large' for a collection that must be read in pages. */
