@@ -3,7 +3,7 @@ import { type FileLine, listFiles, pathOf, shortKey, uploadFile } from '../api/f
 import { type Problem, problemOf } from '../api/problem'
 import { formatBytes, formatCount, formatTime, plural } from '../format'
 import { ProblemNote } from '../parts/problem-note'
-import { ScrollBox } from '../parts/scroll-box'
+import { numeric, Table, untitled } from '../parts/table'
 import { useAnswer } from '../parts/use-answer'
 import { DeleteFileDialog } from './delete-file-dialog'
 
@@ -60,54 +60,45 @@ interface FilesTableProps {
 function FilesTable({ files, onDelete }: FilesTableProps) {
   const latestFirst = [...files].sort((a, b) => b.storedAtMs - a.storedAtMs)
   return (
-    <ScrollBox label="Table of files">
-      <table class="files">
-        <thead>
-          <tr>
-            <th scope="col">Name</th>
-            <th scope="col" class="number">
-              Size
+    <Table
+      label="Table of files"
+      class="files"
+      columns={[
+        'Name',
+        numeric('Size'),
+        'Type',
+        numeric('Uploads'),
+        'Stored',
+        'SHA-256',
+        onDelete && untitled('Delete'),
+      ]}
+    >
+      <tbody>
+        {latestFirst.map((file) => (
+          <tr key={file.key}>
+            <th scope="row">
+              <a class="key" href={pathOf(file)} target="_blank" rel="noreferrer">
+                {file.name ?? shortKey(file)}
+              </a>
             </th>
-            <th scope="col">Type</th>
-            <th scope="col" class="number">
-              Uploads
-            </th>
-            <th scope="col">Stored</th>
-            <th scope="col">SHA-256</th>
+            <td class="number">{formatBytes(file.size)}</td>
+            <td>{file.type}</td>
+            <td class="number">{formatCount(file.references)}</td>
+            <td class="time">{formatTime(file.storedAtMs)}</td>
+            <td class="key" title={file.key}>
+              {shortKey(file)}
+            </td>
             {onDelete !== undefined && (
-              <th scope="col">
-                <span class="unseen">Delete</span>
-              </th>
+              <td>
+                <button type="button" class="plain" onClick={() => onDelete(file)}>
+                  Delete…
+                </button>
+              </td>
             )}
           </tr>
-        </thead>
-        <tbody>
-          {latestFirst.map((file) => (
-            <tr key={file.key}>
-              <th scope="row">
-                <a class="key" href={pathOf(file)} target="_blank" rel="noreferrer">
-                  {file.name ?? shortKey(file)}
-                </a>
-              </th>
-              <td class="number">{formatBytes(file.size)}</td>
-              <td>{file.type}</td>
-              <td class="number">{formatCount(file.references)}</td>
-              <td class="time">{formatTime(file.storedAtMs)}</td>
-              <td class="key" title={file.key}>
-                {shortKey(file)}
-              </td>
-              {onDelete !== undefined && (
-                <td>
-                  <button type="button" class="plain" onClick={() => onDelete(file)}>
-                    Delete…
-                  </button>
-                </td>
-              )}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </ScrollBox>
+        ))}
+      </tbody>
+    </Table>
   )
 }
 

@@ -5,7 +5,7 @@ import { inKeyspace } from '../api/keyspace'
 import { formatCount, formatSpan } from '../format'
 import { useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote } from '../parts/problem-note'
-import { ScrollBox } from '../parts/scroll-box'
+import { Table } from '../parts/table'
 import { useAnswer } from '../parts/use-answer'
 
 /** The answer to `GET /v1/leases`, whose fences are decimal. */
@@ -29,35 +29,25 @@ export function Leases({ prefix, round }: { readonly prefix: string; readonly ro
       {problem !== undefined && <ProblemNote problem={problem} />}
       {answer?.leases.length === 0 && <p>There are no leases whose names you may write.</p>}
       {answer !== undefined && answer.leases.length > 0 && (
-        <ScrollBox label="Table of leases">
-          <table>
-            <thead>
-              <tr>
-                {['Lease', 'State', 'Held by user', 'Keys', 'Time to live', 'Fence'].map(
-                  (title) => (
-                    <th scope="col" key={title}>
-                      {title}
-                    </th>
-                  ),
-                )}
+        <Table
+          label="Table of leases"
+          columns={['Lease', 'State', 'Held by user', 'Keys', 'Time to live', 'Fence']}
+        >
+          <tbody>
+            {answer.leases.map(({ name, state, user, keys, ttlMs, fence }) => (
+              <tr key={name}>
+                <th scope="row" class="key">
+                  {name}
+                </th>
+                <td>{state}</td>
+                <td>{user}</td>
+                <td>{formatCount(keys)}</td>
+                <td>{formatSpan(ttlMs)}</td>
+                <td class="key">{fence}</td>
               </tr>
-            </thead>
-            <tbody>
-              {answer.leases.map(({ name, state, user, keys, ttlMs, fence }) => (
-                <tr key={name}>
-                  <th scope="row" class="key">
-                    {name}
-                  </th>
-                  <td>{state}</td>
-                  <td>{user}</td>
-                  <td>{formatCount(keys)}</td>
-                  <td>{formatSpan(ttlMs)}</td>
-                  <td class="key">{fence}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+            ))}
+          </tbody>
+        </Table>
       )}
       {(after !== '' || answer?.more) && (
         <nav class="pages" aria-label="Pages of leases">

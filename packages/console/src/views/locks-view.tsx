@@ -6,7 +6,7 @@ import { previewOf } from '../api/value-preview'
 import { formatCount, formatSpan, formatTime, NONE, stampMs } from '../format'
 import { holdersOf } from '../lock-holders'
 import { KeyspaceChoice, type KeyspaceChoiceProps, useKeyspace } from '../parts/keyspace-choice'
-import { ScrollBox } from '../parts/scroll-box'
+import { Table } from '../parts/table'
 import { useKeyPages } from '../parts/use-key-pages'
 import type { Permits } from '../permits'
 import { systemPrefixesBelow } from '../system-prefixes'
@@ -75,41 +75,31 @@ function Locks({ prefix, round, onKey }: LocksProps) {
       <h2 id="locks-title">Locks</h2>
       {pages.isEmpty && <p>No readable key is a lock.</p>}
       {pages.entries.length > 0 && (
-        <ScrollBox label="Table of locks">
-          <table>
-            <thead>
-              <tr>
-                {['Lock', 'Mode', 'Held by', 'Waiting', 'Time to live', 'Last change'].map(
-                  (title) => (
-                    <th scope="col" key={title}>
-                      {title}
-                    </th>
-                  ),
-                )}
-              </tr>
-            </thead>
-            <tbody>
-              {(pages.entries as readonly KeyEntry[]).map(({ key, value, stamp }) => {
-                const { holders, waiting } = holdersOf(value as LockLine)
-                const [first] = holders
-                return (
-                  <tr key={escapeKey(key)}>
-                    <th scope="row">
-                      <button type="button" class="plain key" onClick={() => onKey(key)}>
-                        {showKey(key)}
-                      </button>
-                    </th>
-                    <td>{first ? (first.kind === 'alone' ? 'exclusive' : 'shared') : NONE}</td>
-                    <Members entries={holders} />
-                    <Members entries={waiting} />
-                    <td>{formatSpan(first?.ttlMs)}</td>
-                    <td class="time">{formatTime(stampMs(stamp))}</td>
-                  </tr>
-                )
-              })}
-            </tbody>
-          </table>
-        </ScrollBox>
+        <Table
+          label="Table of locks"
+          columns={['Lock', 'Mode', 'Held by', 'Waiting', 'Time to live', 'Last change']}
+        >
+          <tbody>
+            {(pages.entries as readonly KeyEntry[]).map(({ key, value, stamp }) => {
+              const { holders, waiting } = holdersOf(value as LockLine)
+              const [first] = holders
+              return (
+                <tr key={escapeKey(key)}>
+                  <th scope="row">
+                    <button type="button" class="plain key" onClick={() => onKey(key)}>
+                      {showKey(key)}
+                    </button>
+                  </th>
+                  <td>{first ? (first.kind === 'alone' ? 'exclusive' : 'shared') : NONE}</td>
+                  <Members entries={holders} />
+                  <Members entries={waiting} />
+                  <td>{formatSpan(first?.ttlMs)}</td>
+                  <td class="time">{formatTime(stampMs(stamp))}</td>
+                </tr>
+              )
+            })}
+          </tbody>
+        </Table>
       )}
       {pages.notes}
       {pages.buttons}

@@ -1,7 +1,7 @@
 import type { AuditEntry } from '@cassiopeia/protocol'
 import { formatCount, formatTime, NONE } from '../format'
 import { ProblemNote } from '../parts/problem-note'
-import { ScrollBox } from '../parts/scroll-box'
+import { numeric, Table } from '../parts/table'
 import { usePoll } from '../parts/use-poll'
 
 const EVERY_MS = 5_000
@@ -20,28 +20,16 @@ export function Refusals() {
       {problem !== undefined && <ProblemNote problem={problem} />}
       {answer?.refusals.length === 0 && <p>The nodes have refused nothing since they started.</p>}
       {answer !== undefined && answer.refusals.length > 0 && (
-        <ScrollBox label="Table of refusals">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Time</th>
-                <th scope="col">User</th>
-                <th scope="col">Request</th>
-                <th scope="col">Key</th>
-                <th scope="col">Reason</th>
-                <th scope="col">From</th>
-                <th scope="col" class="number">
-                  Count
-                </th>
-              </tr>
-            </thead>
-            <tbody>
-              {answer.refusals.map((entry) => (
-                <RefusalRow key={JSON.stringify(entry)} entry={entry} />
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+        <Table
+          label="Table of refusals"
+          columns={['Time', 'User', 'Request', 'Key', 'Reason', 'From', numeric('Count')]}
+        >
+          <tbody>
+            {answer.refusals.map((entry) => (
+              <RefusalRow key={JSON.stringify(entry)} entry={entry} />
+            ))}
+          </tbody>
+        </Table>
       )}
     </section>
   )

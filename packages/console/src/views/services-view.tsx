@@ -5,7 +5,7 @@ import type { Problem } from '../api/problem'
 import { whyRefused } from '../api/watch'
 import { plural } from '../format'
 import { ProblemNote } from '../parts/problem-note'
-import { ScrollBox } from '../parts/scroll-box'
+import { Table } from '../parts/table'
 import {
   type Instance,
   instanceOf,
@@ -58,24 +58,16 @@ export function ServicesView({ onKey }: { readonly onKey: (key: KeyName) => void
         </p>
       )}
       {selected.length > 0 && (
-        <ScrollBox label="Table of services">
-          <table>
-            <thead>
-              <tr>
-                {['Service', 'Status', 'Host', 'Instance', 'Address', 'Tags'].map((title) => (
-                  <th key={title} scope="col">
-                    {title}
-                  </th>
-                ))}
-              </tr>
-            </thead>
-            <tbody>
-              {selected.slice(0, ROWS_MAX).map((each) => (
-                <Row key={each.key} instance={each} onKey={onKey} />
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+        <Table
+          label="Table of services"
+          columns={['Service', 'Status', 'Host', 'Instance', 'Address', 'Tags']}
+        >
+          <tbody>
+            {selected.slice(0, ROWS_MAX).map((each) => (
+              <Row key={each.key} instance={each} onKey={onKey} />
+            ))}
+          </tbody>
+        </Table>
       )}
     </>
   )

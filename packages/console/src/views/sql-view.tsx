@@ -4,6 +4,7 @@ import { readSchema, runQuery, type SqlCell } from '../api/sql'
 import { plural } from '../format'
 import { ProblemNote } from '../parts/problem-note'
 import { ScrollBox } from '../parts/scroll-box'
+import { Table } from '../parts/table'
 import { cellText, ROWS_SHOWN_MAX, SqlResult } from '../sql-result'
 
 /** Changes are shown at this interval, so that hundreds a second do not keep the page busy. */
@@ -104,30 +105,23 @@ function Rows({ result }: { readonly result: SqlResult }) {
     rows.some(([, cells]) => isNumber(cells[i])) ? 'number' : '',
   )
   return (
-    <ScrollBox label="Result">
-      <table class="sql">
-        <thead>
-          <tr>
-            {result.columns.map((name, i) => (
-              <th key={i} scope="col" class={alignments[i]}>
-                {name}
-              </th>
+    <Table
+      label="Result"
+      class="sql"
+      columns={result.columns.map((title, i) => ({ title, class: alignments[i] }))}
+    >
+      <tbody>
+        {rows.map(([id, cells]) => (
+          <tr key={id}>
+            {cells.map((cell, i) => (
+              <td key={i} class={`key ${alignments[i]} ${cell === null ? 'quiet' : ''}`}>
+                {cellText(cell)}
+              </td>
             ))}
           </tr>
-        </thead>
-        <tbody>
-          {rows.map(([id, cells]) => (
-            <tr key={id}>
-              {cells.map((cell, i) => (
-                <td key={i} class={`key ${alignments[i]} ${cell === null ? 'quiet' : ''}`}>
-                  {cellText(cell)}
-                </td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </ScrollBox>
+        ))}
+      </tbody>
+    </Table>
   )
 }
 

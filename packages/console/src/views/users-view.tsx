@@ -2,7 +2,7 @@ import type { UserLine } from '../api/answers'
 import { showKey } from '../api/key-name'
 import { formatCount, NONE } from '../format'
 import { ProblemNote } from '../parts/problem-note'
-import { ScrollBox } from '../parts/scroll-box'
+import { Table } from '../parts/table'
 import { usePoll } from '../parts/use-poll'
 import { Refusals } from './refusals'
 
@@ -22,24 +22,16 @@ export function UsersView() {
       {problem !== undefined && <ProblemNote problem={problem} />}
       {answer?.users.length === 0 && <p class="empty">There are no other users yet.</p>}
       {answer !== undefined && answer.users.length > 0 && (
-        <ScrollBox label="Table of users">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Name</th>
-                <th scope="col">State</th>
-                <th scope="col">Logs in by</th>
-                <th scope="col">Grants</th>
-                <th scope="col">Limits on each node</th>
-              </tr>
-            </thead>
-            <tbody>
-              {answer.users.map((user) => (
-                <UserRow key={user.name} user={user} />
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+        <Table
+          label="Table of users"
+          columns={['Name', 'State', 'Logs in by', 'Grants', 'Limits on each node']}
+        >
+          <tbody>
+            {answer.users.map((user) => (
+              <UserRow key={user.name} user={user} />
+            ))}
+          </tbody>
+        </Table>
       )}
       <Refusals />
     </>

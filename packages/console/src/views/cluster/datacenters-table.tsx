@@ -1,7 +1,7 @@
 import type { DatacenterStatus, MoveProgress } from '@cassiopeia/protocol'
 import { serviceOf, stepsIn } from '../../cluster-summary'
 import { formatBytes, formatLatency, NONE } from '../../format'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 
 interface DatacentersTableProps {
   readonly datacenters: readonly DatacenterStatus[]
@@ -15,44 +15,35 @@ export function DatacentersTable({ datacenters, move }: DatacentersTableProps) {
   return (
     <section aria-labelledby="datacenters-title">
       <h2 id="datacenters-title">Datacenters</h2>
-      <ScrollBox label="Table of datacenters">
-        <table class="datacenters">
-          <thead>
-            <tr>
-              <th scope="col">Datacenter</th>
-              <th scope="col">With its own replicas</th>
-              {FIGURES.map((title) => (
-                <th key={title} scope="col" class="number">
-                  {title}
-                </th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {datacenters.map((each) => {
-              const { state, text } = serviceOf(each)
-              const steps = stepsIn(each.name, move)
-              return (
-                <tr key={each.name}>
-                  <th scope="row">{titleOf(each)}</th>
-                  <td>
-                    <span class={`state ${state}`}>{text}</span>
-                    {steps !== '' && <div class="steps">{steps}</div>}
-                  </td>
-                  <td class="number">{each.factor}</td>
-                  <td class="number">
-                    {each.membersAlive} of {each.members}
-                  </td>
-                  <td class="number">{formatLatency(each.latencyMs)}</td>
-                  <td class="number">{formatBytes(each.hintBytes)}</td>
-                  <td class="number">{each.isOwn ? NONE : formatBytes(each.sentBytes)}</td>
-                  <td class="number">{each.isOwn ? NONE : formatBytes(each.receivedBytes)}</td>
-                </tr>
-              )
-            })}
-          </tbody>
-        </table>
-      </ScrollBox>
+      <Table
+        label="Table of datacenters"
+        class="datacenters"
+        columns={['Datacenter', 'With its own replicas', ...FIGURES.map(numeric)]}
+      >
+        <tbody>
+          {datacenters.map((each) => {
+            const { state, text } = serviceOf(each)
+            const steps = stepsIn(each.name, move)
+            return (
+              <tr key={each.name}>
+                <th scope="row">{titleOf(each)}</th>
+                <td>
+                  <span class={`state ${state}`}>{text}</span>
+                  {steps !== '' && <div class="steps">{steps}</div>}
+                </td>
+                <td class="number">{each.factor}</td>
+                <td class="number">
+                  {each.membersAlive} of {each.members}
+                </td>
+                <td class="number">{formatLatency(each.latencyMs)}</td>
+                <td class="number">{formatBytes(each.hintBytes)}</td>
+                <td class="number">{each.isOwn ? NONE : formatBytes(each.sentBytes)}</td>
+                <td class="number">{each.isOwn ? NONE : formatBytes(each.receivedBytes)}</td>
+              </tr>
+            )
+          })}
+        </tbody>
+      </Table>
     </section>
   )
 }

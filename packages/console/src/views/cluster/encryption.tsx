@@ -1,7 +1,7 @@
 import type { NodeStatus, TlsStatus } from '@cassiopeia/protocol'
 import { byAddress } from '../../by-address'
 import { formatTime } from '../../format'
-import { ScrollBox } from '../../parts/scroll-box'
+import { Table } from '../../parts/table'
 import { expiryOf, plainText } from '../../tls-summary'
 
 const STATES = { good: '', warn: 'stale', bad: 'silent' } as const
@@ -23,33 +23,25 @@ export function Encryption({ status }: { readonly status: NodeStatus }) {
         </p>
       )}
       {hasTls && (
-        <ScrollBox label="Table of encryption">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Node</th>
-                <th scope="col">TLS</th>
-                <th scope="col">Certificate</th>
-                <th scope="col">Expires</th>
-                <th scope="col">Connections in plain text</th>
+        <Table
+          label="Table of encryption"
+          columns={['Node', 'TLS', 'Certificate', 'Expires', 'Connections in plain text']}
+        >
+          <tbody>
+            {members.map(({ id, address, tls, isKnown }) => (
+              <tr key={id}>
+                <th scope="row" class="key">
+                  {address}
+                </th>
+                {tls === undefined ? (
+                  <td colSpan={4}>{isKnown ? 'off' : 'unknown'}</td>
+                ) : (
+                  <Cells tls={tls} />
+                )}
               </tr>
-            </thead>
-            <tbody>
-              {members.map(({ id, address, tls, isKnown }) => (
-                <tr key={id}>
-                  <th scope="row" class="key">
-                    {address}
-                  </th>
-                  {tls === undefined ? (
-                    <td colSpan={4}>{isKnown ? 'off' : 'unknown'}</td>
-                  ) : (
-                    <Cells tls={tls} />
-                  )}
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+            ))}
+          </tbody>
+        </Table>
       )}
     </section>
   )

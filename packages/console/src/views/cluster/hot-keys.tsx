@@ -1,6 +1,6 @@
 import { escapeKey, type KeyName, showKey } from '../../api/key-name'
 import { formatCount } from '../../format'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 import { usePoll } from '../../parts/use-poll'
 
 const EVERY_MS = 5_000
@@ -30,45 +30,32 @@ export function HotKeys({ onKey }: { readonly onKey: (key: KeyName, keyspace?: s
       <h2 id="hot-keys-title">Hot keys</h2>
       {answer?.keys.length === 0 && <p>No readable key receives 1 % of the requests or more.</p>}
       {answer !== undefined && answer.keys.length > 0 && (
-        <ScrollBox label="Table of hot keys, estimated">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Key</th>
-                <th scope="col" class="number">
-                  Reads/s
+        <Table
+          label="Table of hot keys, estimated"
+          columns={['Key', numeric('Reads/s'), numeric('Writes/s'), numeric('Share of requests')]}
+        >
+          <tbody>
+            {answer.keys.slice(0, KEYS_MAX).map(({ keyspace, key, keyBytes, reads, writes }) => (
+              <tr key={`${keyspace} ${escapeKey(key)} ${keyBytes}`}>
+                <th scope="row">
+                  {keyspace !== undefined && <span class="kind">{keyspace}</span>}
+                  {bytesOf(key) === keyBytes ? (
+                    <button type="button" class="plain key" onClick={() => onKey(key, keyspace)}>
+                      {showKey(key)}
+                    </button>
+                  ) : (
+                    <span class="key">{showKey(key)}…</span>
+                  )}
                 </th>
-                <th scope="col" class="number">
-                  Writes/s
-                </th>
-                <th scope="col" class="number">
-                  Share of requests
-                </th>
+                <td class="number">{formatCount(reads)}</td>
+                <td class="number">{formatCount(writes)}</td>
+                <td class="number">
+                  {Math.round((100 * (reads + writes)) / Math.max(1, answer.requests))} %
+                </td>
               </tr>
-            </thead>
-            <tbody>
-              {answer.keys.slice(0, KEYS_MAX).map(({ keyspace, key, keyBytes, reads, writes }) => (
-                <tr key={`${keyspace} ${escapeKey(key)} ${keyBytes}`}>
-                  <th scope="row">
-                    {keyspace !== undefined && <span class="kind">{keyspace}</span>}
-                    {bytesOf(key) === keyBytes ? (
-                      <button type="button" class="plain key" onClick={() => onKey(key, keyspace)}>
-                        {showKey(key)}
-                      </button>
-                    ) : (
-                      <span class="key">{showKey(key)}…</span>
-                    )}
-                  </th>
-                  <td class="number">{formatCount(reads)}</td>
-                  <td class="number">{formatCount(writes)}</td>
-                  <td class="number">
-                    {Math.round((100 * (reads + writes)) / Math.max(1, answer.requests))} %
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+            ))}
+          </tbody>
+        </Table>
       )}
     </section>
   )

@@ -1,6 +1,6 @@
 import type { KeyspaceInfo, KeyspaceList } from '@cassiopeia/protocol'
 import { formatBytes, formatSpan, NONE, plural } from '../../format'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 import { usePoll } from '../../parts/use-poll'
 
 /** All nodes measure for such a list, so it is asked for less often than the status. */
@@ -12,47 +12,44 @@ export function KeyspacesTable({ keyspaces }: { readonly keyspaces: readonly Key
   return (
     <section aria-labelledby="keyspaces-title">
       <h2 id="keyspaces-title">Keyspaces</h2>
-      <ScrollBox label="Table of keyspaces">
-        <table class="keyspaces">
-          <thead>
-            <tr>
-              {['Keyspace', 'State', 'Replicas', 'Level', 'Time to live'].map((title) => (
-                <th key={title} scope="col">
-                  {title}
-                </th>
-              ))}
-              <th scope="col" class="number">
-                Size of one copy
-              </th>
-              <th scope="col">Quota</th>
-            </tr>
-          </thead>
-          <tbody>
-            {keyspaces.map((each) => {
-              const { id, name, level, ttlMs, quotaBytes } = each
-              const bytes = each.bytes ?? measured?.keyspaces.find((one) => one.id === id)?.bytes
-              return (
-                <tr key={id}>
-                  <th scope="row">{name}</th>
-                  <td>{stateOf(each)}</td>
-                  <td>{replicasOf(each)}</td>
-                  <td>{level ?? NONE}</td>
-                  <td>{formatSpan(ttlMs)}</td>
-                  <td class="number">{formatBytes(bytes)}</td>
-                  <td>
-                    <span class="share">
-                      {quotaBytes !== null && (
-                        <progress value={bytes ?? 0} max={quotaBytes} aria-hidden="true" />
-                      )}
-                      {formatBytes(quotaBytes)}
-                    </span>
-                  </td>
-                </tr>
-              )
-            })}
-          </tbody>
-        </table>
-      </ScrollBox>
+      <Table
+        label="Table of keyspaces"
+        class="keyspaces"
+        columns={[
+          'Keyspace',
+          'State',
+          'Replicas',
+          'Level',
+          'Time to live',
+          numeric('Size of one copy'),
+          'Quota',
+        ]}
+      >
+        <tbody>
+          {keyspaces.map((each) => {
+            const { id, name, level, ttlMs, quotaBytes } = each
+            const bytes = each.bytes ?? measured?.keyspaces.find((one) => one.id === id)?.bytes
+            return (
+              <tr key={id}>
+                <th scope="row">{name}</th>
+                <td>{stateOf(each)}</td>
+                <td>{replicasOf(each)}</td>
+                <td>{level ?? NONE}</td>
+                <td>{formatSpan(ttlMs)}</td>
+                <td class="number">{formatBytes(bytes)}</td>
+                <td>
+                  <span class="share">
+                    {quotaBytes !== null && (
+                      <progress value={bytes ?? 0} max={quotaBytes} aria-hidden="true" />
+                    )}
+                    {formatBytes(quotaBytes)}
+                  </span>
+                </td>
+              </tr>
+            )
+          })}
+        </tbody>
+      </Table>
     </section>
   )
 }

@@ -3,7 +3,7 @@ import { byAddress } from '../../by-address'
 import type { TrafficHistory } from '../../charts/use-traffic'
 import { shareOf, stateOf } from '../../cluster-summary'
 import { formatBytes, formatCount, formatLatency, NONE, shorten } from '../../format'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 import { titleOf } from './datacenters-table'
 
 interface MembersTableProps {
@@ -56,57 +56,35 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
   return (
     <section aria-labelledby="members-title">
       <h2 id="members-title">Members</h2>
-      <ScrollBox label="Table of members">
-        <table class="members">
-          <thead>
-            <tr>
-              <th scope="col">Node</th>
-              <th scope="col">State</th>
-              <th scope="col">Rack</th>
-              <th scope="col">Share of the data</th>
-              <th scope="col" class="number">
-                Keys (estimate)
-              </th>
-              <th scope="col" class="number">
-                Data
-              </th>
-              <th scope="col" class="number">
-                Memory
-              </th>
-              <th scope="col" class="number">
-                Free disk
-              </th>
-              {hasTraffic && (
-                <>
-                  <th scope="col" class="number">
-                    Reads/s
-                  </th>
-                  <th scope="col" class="number">
-                    Writes/s
-                  </th>
-                </>
-              )}
-              <th scope="col" class="number">
-                Latency
-              </th>
-            </tr>
-          </thead>
-          {status.datacenters === undefined ? (
-            <tbody>{members.map(rowOf)}</tbody>
-          ) : (
-            status.datacenters.map((each) => (
-              <tbody key={each.name}>
-                <tr class="group">
-                  <th scope="rowgroup" colSpan={hasTraffic ? 11 : 9}>
-                    {titleOf(each)}
-                  </th>
-                </tr>
-                {members.filter(({ datacenter }) => datacenter === each.name).map(rowOf)}
-              </tbody>
-            ))
-          )}
-        </table>
-      </ScrollBox>
+      <Table
+        label="Table of members"
+        class="members"
+        columns={[
+          'Node',
+          'State',
+          'Rack',
+          'Share of the data',
+          ...['Keys (estimate)', 'Data', 'Memory', 'Free disk'].map(numeric),
+          hasTraffic && numeric('Reads/s'),
+          hasTraffic && numeric('Writes/s'),
+          numeric('Latency'),
+        ]}
+      >
+        {status.datacenters === undefined ? (
+          <tbody>{members.map(rowOf)}</tbody>
+        ) : (
+          status.datacenters.map((each) => (
+            <tbody key={each.name}>
+              <tr class="group">
+                <th scope="rowgroup" colSpan={hasTraffic ? 11 : 9}>
+                  {titleOf(each)}
+                </th>
+              </tr>
+              {members.filter(({ datacenter }) => datacenter === each.name).map(rowOf)}
+            </tbody>
+          ))
+        )}
+      </Table>
     </section>
   )
 }

@@ -2,7 +2,7 @@ import type { NodeStatus, RepairProgress } from '@cassiopeia/protocol'
 import { byAddress } from '../../by-address'
 import { formatBytes, formatCount, formatSpan, NONE, plural } from '../../format'
 import { sentence } from '../../parts/problem-note'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 import { usePoll } from '../../parts/use-poll'
 
 const EVERY_MS = 2_000
@@ -15,30 +15,19 @@ export function Repair({ status }: { readonly status: NodeStatus }) {
     <section aria-labelledby="repair-title">
       <h2 id="repair-title">Repair</h2>
       {run !== undefined && run.total > 0 && <Run run={run} />}
-      <ScrollBox label="Table of repair">
-        <table>
-          <thead>
-            <tr>
-              <th scope="col">Node</th>
-              <th scope="col">Oldest comparison</th>
-              <th scope="col" class="number">
-                Hints kept
+      <Table label="Table of repair" columns={['Node', 'Oldest comparison', numeric('Hints kept')]}>
+        <tbody>
+          {byAddress(status.members).map(({ id, address, load }) => (
+            <tr key={id}>
+              <th scope="row" class="key">
+                {address}
               </th>
+              <td>{sinceComparison(load?.unverifiedMs)}</td>
+              <td class="number">{formatBytes(load?.hintBytes)}</td>
             </tr>
-          </thead>
-          <tbody>
-            {byAddress(status.members).map(({ id, address, load }) => (
-              <tr key={id}>
-                <th scope="row" class="key">
-                  {address}
-                </th>
-                <td>{sinceComparison(load?.unverifiedMs)}</td>
-                <td class="number">{formatBytes(load?.hintBytes)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </ScrollBox>
+          ))}
+        </tbody>
+      </Table>
       <p>
         {repair.active && 'This node is comparing replicas now. '}
         {repair.marked > 0 &&

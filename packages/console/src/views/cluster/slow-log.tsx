@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks'
 import { type KeyName, showKey } from '../../api/key-name'
 import { DEFAULT_KEYSPACE } from '../../api/keyspace'
 import { formatCount, formatLatency, formatTime, NONE } from '../../format'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 import { usePoll } from '../../parts/use-poll'
 
 const EVERY_MS = 5_000
@@ -40,38 +40,31 @@ export function SlowLog() {
           : `${shown.length === 0 ? 'No' : 'These'} requests to this node took ${formatLatency(limitMs)} or more.`}
       </p>
       {shown.length > 0 && (
-        <ScrollBox label="Table of slow requests">
-          <table class="slow-log">
-            <thead>
-              <tr>
-                {['Time', 'Took', 'Request', 'Consistency', 'Outcome', 'Key'].map((title) => (
-                  <th scope="col" key={title} class={title === 'Took' ? 'number' : ''}>
-                    {title}
-                  </th>
-                ))}
+        <Table
+          label="Table of slow requests"
+          class="slow-log"
+          columns={['Time', numeric('Took'), 'Request', 'Consistency', 'Outcome', 'Key']}
+        >
+          <tbody>
+            {shown.map(({ id, atMs, tookMs, verb, level, outcome, keyspace, key }) => (
+              <tr key={id}>
+                <td class="time">{formatTime(atMs)}</td>
+                <td class="number">{formatLatency(tookMs)}</td>
+                <td>{verb}</td>
+                <td>{level}</td>
+                <td>{outcome}</td>
+                <td>
+                  <span class="preview">
+                    {keyspace && keyspace !== DEFAULT_KEYSPACE && (
+                      <span class="kind">{keyspace}</span>
+                    )}
+                    {key === undefined ? NONE : <span class="key">{showKey(key)}</span>}
+                  </span>
+                </td>
               </tr>
-            </thead>
-            <tbody>
-              {shown.map(({ id, atMs, tookMs, verb, level, outcome, keyspace, key }) => (
-                <tr key={id}>
-                  <td class="time">{formatTime(atMs)}</td>
-                  <td class="number">{formatLatency(tookMs)}</td>
-                  <td>{verb}</td>
-                  <td>{level}</td>
-                  <td>{outcome}</td>
-                  <td>
-                    <span class="preview">
-                      {keyspace && keyspace !== DEFAULT_KEYSPACE && (
-                        <span class="kind">{keyspace}</span>
-                      )}
-                      {key === undefined ? NONE : <span class="key">{showKey(key)}</span>}
-                    </span>
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+            ))}
+          </tbody>
+        </Table>
       )}
       {shown.length < requests.length && (
         <div class="buttons">

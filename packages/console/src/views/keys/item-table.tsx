@@ -1,6 +1,6 @@
 import { previewOf } from '../../api/value-preview'
 import { type CollectionType, type Item, TYPE_WORDS, type Word } from '../../item-edits'
-import { ScrollBox } from '../../parts/scroll-box'
+import { Table, untitled } from '../../parts/table'
 
 interface ItemTableProps {
   readonly type: CollectionType
@@ -17,66 +17,59 @@ export function ItemTable({ type, items, mayWrite, onOpen, onRemove }: ItemTable
   const words = TYPE_WORDS[type]
   const open = mayWrite && type !== 'stream' ? 'Edit' : 'Open'
   return (
-    <ScrollBox label="Table of items">
-      <table class={`items ${type}`}>
-        <thead>
-          <tr>
-            <th scope="col">{words.name}</th>
-            {words.value !== undefined && <th scope="col">{words.value}</th>}
-            <th scope="col">
-              <span class="unseen">Actions</span>
-            </th>
-          </tr>
-        </thead>
-        <tbody>
-          {items.map((item, row) => {
-            const { text } = previewOf(item.name, 40)
-            return (
-              <tr key={row}>
-                <th scope="row">
+    <Table
+      label="Table of items"
+      class={`items ${type}`}
+      columns={[words.name, words.value, untitled('Actions')]}
+    >
+      <tbody>
+        {items.map((item, row) => {
+          const { text } = previewOf(item.name, 40)
+          return (
+            <tr key={row}>
+              <th scope="row">
+                <span class="preview">
+                  <WordText word={item.name} />
+                </span>
+              </th>
+              {words.value !== undefined && (
+                <td>
                   <span class="preview">
-                    <WordText word={item.name} />
+                    {item.value !== undefined && <WordText word={item.value} />}
+                    {item.fields?.slice(0, FIELDS_SHOWN).map(([name, value], i) => (
+                      <span key={i} class="field">
+                        <span class="quiet key">{previewOf(name).text}</span>{' '}
+                        <WordText word={value} />
+                      </span>
+                    ))}
                   </span>
-                </th>
-                {words.value !== undefined && (
-                  <td>
-                    <span class="preview">
-                      {item.value !== undefined && <WordText word={item.value} />}
-                      {item.fields?.slice(0, FIELDS_SHOWN).map(([name, value], i) => (
-                        <span key={i} class="field">
-                          <span class="quiet key">{previewOf(name).text}</span>{' '}
-                          <WordText word={value} />
-                        </span>
-                      ))}
-                    </span>
-                  </td>
-                )}
-                <td class="actions">
+                </td>
+              )}
+              <td class="actions">
+                <button
+                  type="button"
+                  class="plain"
+                  aria-label={`${open} ${text}`}
+                  onClick={() => onOpen(item)}
+                >
+                  {open}
+                </button>
+                {mayWrite && (
                   <button
                     type="button"
                     class="plain"
-                    aria-label={`${open} ${text}`}
-                    onClick={() => onOpen(item)}
+                    aria-label={`Remove ${text}`}
+                    onClick={() => onRemove(item)}
                   >
-                    {open}
+                    Remove
                   </button>
-                  {mayWrite && (
-                    <button
-                      type="button"
-                      class="plain"
-                      aria-label={`Remove ${text}`}
-                      onClick={() => onRemove(item)}
-                    >
-                      Remove
-                    </button>
-                  )}
-                </td>
-              </tr>
-            )
-          })}
-        </tbody>
-      </table>
-    </ScrollBox>
+                )}
+              </td>
+            </tr>
+          )
+        })}
+      </tbody>
+    </Table>
   )
 }
 

@@ -4,7 +4,7 @@ import { escapeKey, isSameKey, type KeyName, showKey } from '../../api/key-name'
 import { type Preview, previewOf, previewOfCollection } from '../../api/value-preview'
 import { formatBytes, formatTime, NONE, stampMs } from '../../format'
 import { describeLock } from '../../lock-holders'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 
 interface KeyListProps {
   readonly entries: readonly Entry[]
@@ -15,70 +15,61 @@ interface KeyListProps {
 
 export function KeyList({ entries, selected, onSelect, onFolder }: KeyListProps) {
   return (
-    <ScrollBox label="Table of keys">
-      <table class="key-list">
-        <thead>
-          <tr>
-            <th scope="col">Key</th>
-            <th scope="col">Value</th>
-            <th scope="col" class="number">
-              Size
-            </th>
-            <th scope="col">Written</th>
-            <th scope="col">Expires</th>
-          </tr>
-        </thead>
-        <tbody onKeyDown={moveFocus}>
-          {entries.map((entry) => {
-            if ('folder' in entry) {
-              return (
-                <tr key={escapeKey(entry.folder)}>
-                  <th scope="row">
-                    <button
-                      type="button"
-                      class="plain key folder"
-                      onClick={() => onFolder(entry.folder)}
-                    >
-                      {showKey(entry.folder)}
-                    </button>
-                  </th>
-                  <td class="quiet">folder</td>
-                  <td />
-                  <td />
-                  <td />
-                </tr>
-              )
-            }
-            const { key, bytes, stamp, expiresAtMs } = entry
-            const { kind, text } = previewOfEntry(entry)
-            const isSelected = isSameKey(key, selected)
+    <Table
+      label="Table of keys"
+      class="key-list"
+      columns={['Key', 'Value', numeric('Size'), 'Written', 'Expires']}
+    >
+      <tbody onKeyDown={moveFocus}>
+        {entries.map((entry) => {
+          if ('folder' in entry) {
             return (
-              <tr key={escapeKey(key)} class={isSelected ? 'selected' : ''}>
+              <tr key={escapeKey(entry.folder)}>
                 <th scope="row">
                   <button
                     type="button"
-                    class="plain key"
-                    aria-current={isSelected}
-                    onClick={() => onSelect(key)}
+                    class="plain key folder"
+                    onClick={() => onFolder(entry.folder)}
                   >
-                    {showKey(key)}
+                    {showKey(entry.folder)}
                   </button>
                 </th>
-                <td>
-                  <span class="preview">
-                    {kind !== 'text' && <span class="kind">{kind}</span>}
-                    <span class="key">{text}</span>
-                  </span>
-                </td>
-                <td class="number">{formatBytes(bytes)}</td>
-                <td class="time">{formatTime(stampMs(stamp))}</td>
-                <td class="time">{expiresAtMs === undefined ? NONE : formatTime(expiresAtMs)}</td>
+                <td class="quiet">folder</td>
+                <td />
+                <td />
+                <td />
               </tr>
             )
-          })}
-        </tbody>
-      </table>
-    </ScrollBox>
+          }
+          const { key, bytes, stamp, expiresAtMs } = entry
+          const { kind, text } = previewOfEntry(entry)
+          const isSelected = isSameKey(key, selected)
+          return (
+            <tr key={escapeKey(key)} class={isSelected ? 'selected' : ''}>
+              <th scope="row">
+                <button
+                  type="button"
+                  class="plain key"
+                  aria-current={isSelected}
+                  onClick={() => onSelect(key)}
+                >
+                  {showKey(key)}
+                </button>
+              </th>
+              <td>
+                <span class="preview">
+                  {kind !== 'text' && <span class="kind">{kind}</span>}
+                  <span class="key">{text}</span>
+                </span>
+              </td>
+              <td class="number">{formatBytes(bytes)}</td>
+              <td class="time">{formatTime(stampMs(stamp))}</td>
+              <td class="time">{expiresAtMs === undefined ? NONE : formatTime(expiresAtMs)}</td>
+            </tr>
+          )
+        })}
+      </tbody>
+    </Table>
   )
 }
 

@@ -3,8 +3,8 @@ import { escapeKey, type KeyName, showKey } from '../../api/key-name'
 import { measure } from '../../api/usage'
 import { formatBytes, formatCount, plural } from '../../format'
 import { ProblemNote } from '../../parts/problem-note'
-import { ScrollBox } from '../../parts/scroll-box'
 import { StepProgress } from '../../parts/step-progress'
+import { numeric, Table } from '../../parts/table'
 import { useSteps } from '../../parts/use-steps'
 import { SYSTEM_PREFIXES } from '../../system-prefixes'
 import { EMPTY_USAGE, USAGE_ROWS_MAX } from '../../usage-sums'
@@ -62,50 +62,40 @@ export function KeySizes({ filter, round, onSelect, onFolder }: KeySizesProps) {
         </p>
       )}
       {shown.length > 0 && (
-        <ScrollBox label="Table of sizes">
-          <table class="sizes">
-            <thead>
-              <tr>
-                <th scope="col">Folder or key</th>
-                <th scope="col" class="number">
-                  Keys
-                </th>
-                <th scope="col" class="number">
-                  Size
-                </th>
-                <th scope="col">Share</th>
-              </tr>
-            </thead>
-            <tbody>
-              {shown.map(({ name, isFolder, ...row }) => {
-                const system = filter.except.find((each) => each === name)
-                return (
-                  <tr key={escapeKey(name)}>
-                    <th scope="row">
-                      <span class="preview">
-                        <button
-                          type="button"
-                          class={`plain key ${isFolder ? 'folder' : ''}`}
-                          onClick={() => (isFolder ? onFolder : onSelect)(name)}
-                        >
-                          {showKey(name)}
-                        </button>{' '}
-                        {system && <span class="kind">{SYSTEM_PREFIXES.get(system)}</span>}
-                      </span>
-                    </th>
-                    {cells(row.keys, row.bytes)}
-                  </tr>
-                )
-              })}
-              {otherKeys > 0 && (
-                <tr>
-                  <th scope="row">All others</th>
-                  {cells(otherKeys, otherBytes)}
+        <Table
+          label="Table of sizes"
+          class="sizes"
+          columns={['Folder or key', numeric('Keys'), numeric('Size'), 'Share']}
+        >
+          <tbody>
+            {shown.map(({ name, isFolder, ...row }) => {
+              const system = filter.except.find((each) => each === name)
+              return (
+                <tr key={escapeKey(name)}>
+                  <th scope="row">
+                    <span class="preview">
+                      <button
+                        type="button"
+                        class={`plain key ${isFolder ? 'folder' : ''}`}
+                        onClick={() => (isFolder ? onFolder : onSelect)(name)}
+                      >
+                        {showKey(name)}
+                      </button>{' '}
+                      {system && <span class="kind">{SYSTEM_PREFIXES.get(system)}</span>}
+                    </span>
+                  </th>
+                  {cells(row.keys, row.bytes)}
                 </tr>
-              )}
-            </tbody>
-          </table>
-        </ScrollBox>
+              )
+            })}
+            {otherKeys > 0 && (
+              <tr>
+                <th scope="row">All others</th>
+                {cells(otherKeys, otherBytes)}
+              </tr>
+            )}
+          </tbody>
+        </Table>
       )}
     </section>
   )

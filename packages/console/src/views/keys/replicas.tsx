@@ -5,7 +5,7 @@ import { inKeyspace } from '../../api/keyspace'
 import { formatBytes, formatLatency, formatTime, NONE, stampMs } from '../../format'
 import { useKeyspace } from '../../parts/keyspace-choice'
 import { ProblemNote, sentence } from '../../parts/problem-note'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 import { useAnswer } from '../../parts/use-answer'
 
 interface ReplicasProps {
@@ -55,42 +55,32 @@ export function Replicas({ name, reloads, onReload }: ReplicasProps) {
       {problem !== undefined && <ProblemNote problem={problem} />}
       {answer !== undefined && (
         <>
-          <ScrollBox label="Table of replicas">
-            <table>
-              <thead>
-                <tr>
-                  <th scope="col">Node</th>
-                  <th scope="col">Version</th>
-                  <th scope="col">Holds</th>
-                  <th scope="col">Written</th>
-                  <th scope="col" class="number">
-                    Latency
+          <Table
+            label="Table of replicas"
+            columns={['Node', 'Version', 'Holds', 'Written', numeric('Latency')]}
+          >
+            <tbody>
+              {answer.votes.map((vote) => (
+                <tr key={vote.node}>
+                  <th scope="row" class="key">
+                    {vote.address}
                   </th>
+                  <td>
+                    <span class={`state ${vote.verdict}`}>{VERDICTS[vote.verdict]}</span>
+                  </td>
+                  <td>
+                    {vote.state === 'value' ? formatBytes(vote.valueBytes) : STATES[vote.state]}
+                  </td>
+                  <td class="time" title={vote.stamp ?? ''}>
+                    {vote.stamp === null ? NONE : formatTime(stampMs(vote.stamp))}
+                  </td>
+                  <td class="number">
+                    {vote.verdict === 'silent' ? NONE : formatLatency(vote.latencyMs)}
+                  </td>
                 </tr>
-              </thead>
-              <tbody>
-                {answer.votes.map((vote) => (
-                  <tr key={vote.node}>
-                    <th scope="row" class="key">
-                      {vote.address}
-                    </th>
-                    <td>
-                      <span class={`state ${vote.verdict}`}>{VERDICTS[vote.verdict]}</span>
-                    </td>
-                    <td>
-                      {vote.state === 'value' ? formatBytes(vote.valueBytes) : STATES[vote.state]}
-                    </td>
-                    <td class="time" title={vote.stamp ?? ''}>
-                      {vote.stamp === null ? NONE : formatTime(stampMs(vote.stamp))}
-                    </td>
-                    <td class="number">
-                      {vote.verdict === 'silent' ? NONE : formatLatency(vote.latencyMs)}
-                    </td>
-                  </tr>
-                ))}
-              </tbody>
-            </table>
-          </ScrollBox>
+              ))}
+            </tbody>
+          </Table>
           <p>
             {OUTCOMES[answer.outcome]}: {sentence(answer.rule)}
           </p>

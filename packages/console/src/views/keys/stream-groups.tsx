@@ -3,7 +3,7 @@ import { escapeKey, type KeyName, showKey } from '../../api/key-name'
 import { formatCount, plural } from '../../format'
 import { useKeyspace } from '../../parts/keyspace-choice'
 import { ProblemNote } from '../../parts/problem-note'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 import { useAnswer } from '../../parts/use-answer'
 
 const GROUPS_SHOWN = 200
@@ -19,34 +19,30 @@ export function StreamGroups({ name, etag }: { readonly name: KeyName; readonly 
       {problem !== undefined && <ProblemNote problem={problem} />}
       {answer?.length === 0 && <p>This stream has no groups.</p>}
       {answer !== undefined && answer.length > 0 && (
-        <ScrollBox label="Table of groups">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Group</th>
-                {['Consumers', 'Pending', 'Not delivered'].map((title) => (
-                  <th scope="col" class="number" key={title}>
-                    {title}
-                  </th>
-                ))}
-                <th scope="col">Last delivered</th>
+        <Table
+          label="Table of groups"
+          columns={[
+            'Group',
+            numeric('Consumers'),
+            numeric('Pending'),
+            numeric('Not delivered'),
+            'Last delivered',
+          ]}
+        >
+          <tbody>
+            {answer.slice(0, GROUPS_SHOWN).map((group) => (
+              <tr key={escapeKey(group.name)}>
+                <th scope="row" class="key">
+                  {showKey(group.name)}
+                </th>
+                <td class="number">{formatCount(group.consumers)}</td>
+                <td class="number">{formatCount(group.pending)}</td>
+                <td class="number">{formatCount(group.lag)}</td>
+                <td class="key">{group['last-delivered-id']}</td>
               </tr>
-            </thead>
-            <tbody>
-              {answer.slice(0, GROUPS_SHOWN).map((group) => (
-                <tr key={escapeKey(group.name)}>
-                  <th scope="row" class="key">
-                    {showKey(group.name)}
-                  </th>
-                  <td class="number">{formatCount(group.consumers)}</td>
-                  <td class="number">{formatCount(group.pending)}</td>
-                  <td class="number">{formatCount(group.lag)}</td>
-                  <td class="key">{group['last-delivered-id']}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </ScrollBox>
+            ))}
+          </tbody>
+        </Table>
       )}
       {more > 0 && <p class="quiet">And {plural(more, 'more group')}.</p>}
     </section>

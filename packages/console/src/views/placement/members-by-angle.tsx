@@ -1,5 +1,5 @@
 import type { Neighbour } from '../../charts/neighbours'
-import { ScrollBox } from '../../parts/scroll-box'
+import { numeric, Table } from '../../parts/table'
 
 interface MembersByAngleProps {
   readonly neighbours: readonly Neighbour[]
@@ -14,48 +14,36 @@ export function MembersByAngle({ neighbours, lit, onLight }: MembersByAngleProps
   return (
     <section aria-labelledby="angles-title">
       <h2 id="angles-title">Nodes, nearest first</h2>
-      <ScrollBox label="Table of nodes by nearness">
-        <table>
-          <thead>
-            <tr>
-              <th scope="col" class="number">
-                No.
-              </th>
-              <th scope="col">Node</th>
-              <th scope="col">Rack</th>
-              <th scope="col" class="number">
-                Angle
-              </th>
-              <th scope="col">Holds the key</th>
-            </tr>
-          </thead>
-          <tbody>
-            {neighbours.map(({ member, angle, isReplica }, i) => {
-              const { id, address, rack } = member
-              const isLit = id === lit
-              return (
-                <tr key={id} class={isReplica ? 'selected' : ''}>
-                  <td class="number">{i + 1}</td>
-                  <th scope="row">
-                    <button
-                      type="button"
-                      class="plain key"
-                      aria-pressed={isLit}
-                      title="Show all its vectors"
-                      onClick={() => onLight(isLit ? undefined : id)}
-                    >
-                      {address}
-                    </button>
-                  </th>
-                  <td>{rack}</td>
-                  <td class="number">{angle.toFixed(1)}°</td>
-                  <td>{isReplica ? 'yes' : 'no'}</td>
-                </tr>
-              )
-            })}
-          </tbody>
-        </table>
-      </ScrollBox>
+      <Table
+        label="Table of nodes by nearness"
+        columns={[numeric('No.'), 'Node', 'Rack', numeric('Angle'), 'Holds the key']}
+      >
+        <tbody>
+          {neighbours.map(({ member, angle, isReplica }, i) => {
+            const { id, address, rack } = member
+            const isLit = id === lit
+            return (
+              <tr key={id} class={isReplica ? 'selected' : ''}>
+                <td class="number">{i + 1}</td>
+                <th scope="row">
+                  <button
+                    type="button"
+                    class="plain key"
+                    aria-pressed={isLit}
+                    title="Show all its vectors"
+                    onClick={() => onLight(isLit ? undefined : id)}
+                  >
+                    {address}
+                  </button>
+                </th>
+                <td>{rack}</td>
+                <td class="number">{angle.toFixed(1)}°</td>
+                <td>{isReplica ? 'yes' : 'no'}</td>
+              </tr>
+            )
+          })}
+        </tbody>
+      </Table>
       {!areNearest && (
         <p class="quiet">
           Not all of the nearest nodes hold the key: placement also spreads replicas over racks,
