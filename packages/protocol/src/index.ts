@@ -418,6 +418,7 @@ export { formatBytes, UNIT_BYTES } from './common/byte-size'
 export { writeHex, writeLatin1 } from './common/byte-text'
 export {
   beginsWith,
+  bufferOf,
   copyBytes,
   readUint16,
   readUint32,
@@ -425,7 +426,6 @@ export {
   writeUint16,
   writeUint32,
   writeUint48,
-  bufferOf,
 } from './common/bytes'
 export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex, sha256Of } from './common/checksum'
 export { compareRanges } from './common/compare-ranges'
@@ -454,7 +454,6 @@ export {
   parseOptionTable,
   wrongOptions,
 } from './common/option-table'
-export { sum, sumOf, totalLength } from './common/sums'
 export { isCount, isListOf, isObject } from './common/plain-object'
 export { recognizeCopies } from './common/recognize-copies'
 export {
@@ -465,6 +464,7 @@ export {
   textOfTokens,
   tokenizeSql,
 } from './common/sql-tokens'
+export { sum, sumOf, totalLength } from './common/sums'
 export { isTransient } from './common/transient-errors'
 export * from './deprecated'
 export {

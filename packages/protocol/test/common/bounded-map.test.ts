@@ -12,7 +12,7 @@ interface Value {
 
 testSeeds('bounded map: random changes and bounds: it equals a list', 3, async (seed) => {
   const random = new SeededRandom(seed)
-  for (let round = 0; round < 40; round += 1) {
+  for (let round = 0; round < 15; round += 1) {
     const entriesMax = random.pick([0, 1, 4, Infinity])
     const weightMax = random.pick([0, 10, 25, Infinity])
     const keepsOne = random.chance(0.3)

@@ -4,7 +4,8 @@
  * its own queue.
  *
  * Work gets a whole slice, unless other work has already used up a slice in this turn. Later work
- * gets a quarter. Work that ends within its slice costs only readings of the time.
+ * gets a quarter. The clock learns of a used-up slice only from `isOver`. So short work costs only
+ * readings of the time, and work that ends without asking is not counted.
  *
  * Rejected: to give later work no time at all. The same queue would come first in every turn, so
  * the other queues would starve.

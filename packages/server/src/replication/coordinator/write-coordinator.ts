@@ -1,6 +1,30 @@
 import { tuningOf } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import { CassioError, CELL_HEADER_BYTES, CELL_STAMP_AT, type ConsistencyCode, ConsistencyLevel, cellKey, cellKeyLength, cellSize, type ErrorDetails, formatStamp, invariant, isTombstone, keyHash, type NodeCause, RESERVED_BYTE, ReplicaAnswer, ReplicaOutcome, STAMP_BYTES, type StampText, stampMs, stampText, WriteMode, hasGivenStamp } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  cellKey,
+  cellKeyLength,
+  cellSize,
+  type ErrorDetails,
+  formatStamp,
+  hasGivenStamp,
+  invariant,
+  isTombstone,
+  keyHash,
+  type NodeCause,
+  RESERVED_BYTE,
+  ReplicaAnswer,
+  ReplicaOutcome,
+  STAMP_BYTES,
+  type StampText,
+  stampMs,
+  stampText,
+  WriteMode,
+} from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
 import { usesShortcut } from '../../base/common/shortcuts'

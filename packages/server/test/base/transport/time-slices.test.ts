@@ -64,14 +64,16 @@ test('time slices: two queues: the later one gets a quarter of a slice in each t
   const { slices, otherSlices, work, workByTurn } = start()
   const run = async (queue: TimeSlices, name: string) => {
     const job = queue.newJob()
-    for (let step = 0; step < 8; step += 1) {
+    for (let step = 0; step < 9; step += 1) {
       if (queue.mustWait(job)) await queue.wait(job)
       work(name, SLICE_MS / 4)
     }
   }
   void slices.wait(0).then(() => run(slices, 'a'))
   void otherSlices.wait(0).then(() => run(otherSlices, 'b'))
-  expect((await workByTurn()).map((names) => names.join('')).join(' ')).toBe('aaaab aaaab bbbb bb')
+  expect((await workByTurn()).map((names) => names.join('')).join(' ')).toBe(
+    'aaaab aaaab abbbb bbb',
+  )
 })
 
 test('turn clock: a slice is used up: only the rest of that turn has short slices', async () => {
