@@ -65,6 +65,7 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
         'backup',
         'bucket',
         'client',
+        'collections',
         'env',
         'files',
         'lua',

@@ -1,7 +1,7 @@
 import { CassioClient, StoredValue } from '@cassiopeia/client'
 import { ValueKind } from '@cassiopeia/protocol'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
-import { hset } from '../packages/server/src/protocols/redis/data-types/hash'
+import { hset } from '../packages/collections/src/hash'
 
 const FIELD = Buffer.from('field')
 const VALUE = Buffer.from('value')

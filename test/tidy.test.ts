@@ -13,6 +13,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   protocol: [],
   placement: ['protocol'],
   raft: [],
+  collections: ['protocol'],
   files: ['protocol'],
   bucket: ['env', 'protocol'],
   mirror: ['env', 'protocol'],
@@ -21,6 +22,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   lua: ['env', 'protocol'],
   server: [
     'bucket',
+    'collections',
     'env',
     'files',
     'lua',
@@ -33,8 +35,8 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ],
   client: ['env', 'files', 'mirror', 'placement', 'protocol', 'sql'],
   agent: ['client', 'env', 'mirror', 'protocol'],
-  backup: ['bucket', 'client', 'env', 'files', 'placement', 'protocol', 'server'],
-  transfer: ['backup', 'client', 'env', 'protocol', 'server', 'sql'],
+  backup: ['bucket', 'client', 'collections', 'env', 'files', 'placement', 'protocol'],
+  transfer: ['backup', 'client', 'collections', 'env', 'protocol', 'sql'],
   console: ['protocol'],
   cli: [
     'agent',
@@ -91,9 +93,7 @@ const SERVER_LAYERS = {
   ],
   protocols: [
     'native',
-    ...['redis/protocol', 'redis/data-types', 'redis/data-types/large'],
-    ...['redis/data-types/large/sorted-set', 'redis/data-types/any-form'],
-    ...['redis/arguments', 'redis/pubsub'],
+    ...['redis/protocol', 'redis/arguments', 'redis/pubsub'],
     'redis',
     ...within('redis/commands', [
       ...['common', 'lists', 'sorted-sets', 'blocking', 'sets', 'streams', 'strings'],
@@ -109,6 +109,7 @@ const SERVER_FOLDERS = [
   ),
   'node',
   'testing',
+  'compat',
   '.',
 ]
 
@@ -153,6 +154,7 @@ const PURE = [
   'packages/protocol/src',
   'packages/placement/src',
   'packages/raft/src',
+  'packages/collections/src',
   'packages/files/src/file-keys.ts',
   'packages/files/src/layout.ts',
   'packages/files/src/records.ts',

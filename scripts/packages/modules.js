@@ -29,7 +29,7 @@ const SETTINGS = {
     ...commitDefine(),
   },
   alias: Object.fromEntries(
-    ['bucket', 'env', 'files', 'lua', 'mirror', 'placement', 'protocol', 'sql', 'storage'].map(
+    ['bucket', 'collections', 'env', 'files', 'lua', 'mirror', 'placement', 'protocol', 'sql', 'storage'].map(
       (name) => [`@cassiopeia/${name}`, source(name)],
     ),
   ),

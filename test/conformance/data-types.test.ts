@@ -3,7 +3,7 @@ import {
   comparable,
   Operations,
   TYPES,
-} from '../../packages/server/test/protocols/redis/data-types/operations'
+} from '../../packages/collections/test/operations'
 import { Cleanup } from '../integration/world'
 import { amount, chooseSeed } from '../seed'
 import { RawRedis, startRedis, testWith } from './redis-tools'

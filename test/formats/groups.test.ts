@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeValue, ValueKind } from '@cassiopeia/protocol'
-import { StoredStream } from '../../packages/server/src/protocols/redis/data-types/stored-stream'
+import { StoredStream } from '../../packages/collections/src/stored-stream'
 
 test('formats: a stream with consumer groups, version 2: entries and what is pending', () => {
   const file = join(__dirname, 'groups.json')

@@ -1,16 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeSerialRecord, encodeSerialRecord, inKeyspace } from '@cassiopeia/protocol'
-import {
-  decodeRecord,
-  heartbeatKeyOf,
-  IN_USE_KEY,
-  keysOf,
-  LEADER_KEY,
-  nameIn,
-  recordKeyOf,
-  STANDBY_KEY,
-} from '../../packages/server/src/services/leases/lease-record'
+import { decodeLeaseRecord, keysOfSession } from '@cassiopeia/protocol'
+import { heartbeatKeyOf, IN_USE_KEY, LEADER_KEY, nameIn, recordKeyOf, STANDBY_KEY } from '../../packages/server/src/services/leases/lease-record'
 
 /** Keys and a record in hex, as the first version with leases wrote them. Never write it anew. */
 const FIXTURE = JSON.parse(readFileSync(join(__dirname, 'leases.json'), 'utf8'))
@@ -32,8 +24,8 @@ describe('formats: leases', () => {
   })
 
   test('formats: leases, version 1: a record with a run in each state is read', () => {
-    const runs = decodeRecord(Buffer.from(FIXTURE.record, 'hex'))
-    expect(runs.map((run) => ({ ...run, keys: keysOf(run).map(String) }))).toEqual(FIXTURE.runs)
+    const runs = decodeLeaseRecord(Buffer.from(FIXTURE.record, 'hex'))
+    expect(runs.map((run) => ({ ...run, keys: keysOfSession(run).map(String) }))).toEqual(FIXTURE.runs)
   })
 
   test('formats: leases, level 6: the owner and the precedence of a cell are the same', () => {
@@ -46,6 +38,6 @@ describe('formats: leases', () => {
   })
 
   test('formats: leases, a later version: refused by its number', () => {
-    expect(() => decodeRecord(Buffer.from('920290', 'hex'))).toThrow('its format is 2')
+    expect(() => decodeLeaseRecord(Buffer.from('920290', 'hex'))).toThrow('its format is 2')
   })
 })

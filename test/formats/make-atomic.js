@@ -4,7 +4,7 @@ const { join } = require('node:path')
 const { nodePorts } = require('../../packages/env')
 const { makeSerialCell, ValueKind } = require('../../packages/protocol')
 const replica = (name) => require(`../../packages/server/dist/replication/replica/${name}`)
-const types = (name) => require(`../../packages/server/dist/protocols/redis/data-types/${name}`)
+const types = (name) => require(`../../packages/collections/dist/${name}`)
 
 const STAMP = '019425b0dc00000761626364656667ff'
 const FAR_MS = Date.UTC(2125, 0, 1)

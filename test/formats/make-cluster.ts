@@ -19,7 +19,7 @@ import { readIdentity } from '../../packages/server/src/cluster/topology/node-id
 import { RepairState } from '../../packages/server/src/replication/repair/repair-state'
 import { PurgeRecord } from '../../packages/server/src/replication/replica/purge-record'
 import { RepairCutoffs } from '../../packages/server/src/replication/replica/repair-cutoffs'
-import { decodeRecord } from '../../packages/server/src/replication/transactions/transaction-record'
+import { decodeTransactionRecord } from '@cassiopeia/protocol'
 import { readBlockRecord } from '../../packages/server/src/services/keyspaces/block-record'
 import { type FrozenFiles, filesOf, freeze } from './frozen'
 
@@ -131,7 +131,7 @@ async function countCommitted(cluster: SimulatedCluster): Promise<number> {
     const visit = (cell: Buffer, at: number) => {
       const bytes = cellValue(cell, at)
       if (cellKey(cell, at).includes(RECORD_KEY_PREFIX) && bytes.length > 0) {
-        const { writes } = decodeRecord({ value: { bytes } })
+        const { writes } = decodeTransactionRecord({ value: { bytes } })
         isCommitted ||= writes.some(({ value }) => String(value?.bytes) === 'committed')
       }
       hasLock ||= isLocked(cell, at)

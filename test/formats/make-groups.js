@@ -1,7 +1,7 @@
 // Writes a stream with a consumer group as it is stored: `groups.json`. Run it once for a new format, after npm run build.
 const { writeFileSync } = require('node:fs')
 const { join } = require('node:path')
-const types = (name) => require(`../../packages/server/dist/protocols/redis/data-types/${name}`)
+const types = (name) => require(`../../packages/collections/dist/${name}`)
 const { xadd } = types('stream')
 const { createGroup, findGroup } = types('stream-groups')
 

@@ -1,11 +1,11 @@
 /**
  * The formats and rules that client, server and storage share. Pure: bytes in, bytes out.
  *
- * - `cells/`: the stored form of a key's version. `values/`: the forms of users' values.
+ * - `cells/`: the stored form of a key's version. `values/`: the forms of values and records.
  * - `wire/`: frames, the handshake, and the messages of reads and writes. `calls/`: all others.
  * - `cluster/`: the map that says which node holds which partition, consistency levels and quorums.
  * - `access/`: users, permissions and tokens.
- * - `resp/`: the replies of Redis commands. `text/`: encodings of text files.
+ * - `resp/`: Redis' replies, refusals and integers. `text/`: encodings of text files.
  * - `common/`: errors, checksums and other helpers.
  */
 
@@ -426,6 +426,7 @@ export {
   writeUint16,
   writeUint32,
   writeUint48,
+  copyOf,
 } from './common/bytes'
 export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex, sha256Of } from './common/checksum'
 export { compareRanges } from './common/compare-ranges'
@@ -482,11 +483,17 @@ export {
   type RespVersion,
   Status,
   Verbatim,
+  PackedStrings,
 } from './resp/reply'
+export * from './resp/integers'
+export * from './resp/refusals'
+export { replyBytes } from './resp/reply-bytes'
 export { formatNumber, formatScore } from './resp/score'
 export { checkedText } from './text/check-text'
 export { ToUtf8 } from './text/to-utf8'
 export * from './values/collection-header'
+export * from './values/lease-record'
+export * from './values/transaction-record'
 export { addToCounter, type CounterTerms } from './values/counter'
 export { isDeletedRow } from './values/deleted-row'
 export { exactNumber, InexactNumberError, readJson, writeJson } from './values/json-text'

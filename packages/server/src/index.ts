@@ -14,7 +14,7 @@ export { type TraceOptions, traceViolations } from './base/common/trace-options'
 export { VERSION } from './base/common/version'
 export type { TlsReload } from './base/transport/node-tls'
 export { type FoundedNode, readFoundedNode } from './cluster/topology/node-identity'
-export { DECODERS } from './node/decoders'
+export { DECODERS } from './compat/decoders'
 export type { Node } from './node/node'
 export { startNode } from './node/start-node'
 export {
@@ -26,7 +26,7 @@ export {
   storedSortedSet,
   storedStream,
   storedStreamWithGroups,
-} from './protocols/redis/data-types/stored-form'
+} from '@cassiopeia/collections'
 export type { ClusterOptions, SimulatedClusterOptions } from './testing/cluster-options'
 export type { LoopbackCluster } from './testing/loopback-cluster'
 export type { SimulatedCluster } from './testing/simulated-cluster'

@@ -53,7 +53,7 @@ export function loadSqlImport(): typeof import('./sql') {
   return require('./sql') as typeof import('./sql')
 }
 
-/** Loads the import from Redis. It needs the server's data types, which take long to load. */
+/** Loads the import from Redis. Its client of Redis takes long to load. */
 export function loadRedis(): typeof import('./redis') {
   return require('./redis') as typeof import('./redis')
 }

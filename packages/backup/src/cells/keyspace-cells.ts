@@ -9,7 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import { PageBuilder, partitionOfCell } from './cell-pages'
 import type { CellPage, CellSource, Moment } from './cell-source'
-import { loadDecoders } from './decoders'
+import { decodeTransactionRecord } from '@cassiopeia/protocol'
 
 /** Selects cells by their keyspace. Numbers are reused, so a partition does not identify it. */
 
@@ -47,8 +47,7 @@ export async function* recordsFor(
   for await (const { cells } of pages) {
     const isWanted = (at: number) =>
       !isTombstone(cells, at) &&
-      loadDecoders()
-        .transactionRecord({ value: { bytes: cellValue(cells, at) } })
+      decodeTransactionRecord({ value: { bytes: cellValue(cells, at) } })
         .writes.some(({ key }) => keyspaceIdOfKey(key) === id)
     yield* selected(cells, isWanted, partitionBits)
   }

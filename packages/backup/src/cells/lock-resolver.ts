@@ -17,7 +17,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import type { CellSource } from './cell-source'
-import { loadDecoders } from './decoders'
+import { decodeTransactionRecord } from '@cassiopeia/protocol'
 
 /** The transaction that a record has committed, and its writes by their keys as latin1. */
 interface Outcome {
@@ -102,7 +102,7 @@ export class LockResolver {
 }
 
 function decodeOutcome(bytes: Buffer): Outcome {
-  const { transaction, writes } = loadDecoders().transactionRecord({ value: { bytes } })
+  const { transaction, writes } = decodeTransactionRecord({ value: { bytes } })
   return {
     transaction,
     writes: new KeyMap(writes.map(({ key, value }) => [key.toString('latin1'), value])),

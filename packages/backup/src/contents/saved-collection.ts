@@ -10,16 +10,11 @@ import {
   isTombstone,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import type { DECODERS } from '@cassiopeia/server'
-import { loadDecoders } from '../cells/decoders'
+import { type Collection, formOf, Header } from '@cassiopeia/collections'
 import type { Scratch } from '../cells/scratch'
 import { PAGE_BYTES, PAGE_ITEMS } from '../copy/collection-pages'
 import { type Element, Elements, type NameRange } from './elements'
 import { type GenerationCursor, generationPrefix } from './generations'
-
-type Form = NonNullable<ReturnType<typeof DECODERS.formOf>>
-type Collection = Parameters<Form['page']>[0]
-type Header = ReturnType<typeof DECODERS.header>
 
 /** The cells are intact, but the cluster had lost some of a collection's. */
 export class DamagedCollection extends CassioError {}
@@ -41,7 +36,7 @@ export class SavedCollection {
     private readonly generations: GenerationCursor,
     scratch: Scratch,
   ) {
-    this.header = this.decoding(() => loadDecoders().header(headerBytes))
+    this.header = this.decoding(() => Header.decode(headerBytes))
     this.elements = new Elements(scratch)
   }
 
@@ -119,7 +114,7 @@ export class SavedCollection {
 
   private page(cursor: Buffer | undefined, count: number, bytes: number) {
     const collection = collectionOf(this.header, this.elements)
-    const form = loadDecoders().formOf(collection.type)
+    const form = formOf(collection.type)
     if (form === undefined) throw this.damaged(`its type ${collection.type} is unknown`)
     return this.decoding(() =>
       collection.scan([], () => form.page(collection, cursor, { count, bytes })),

@@ -6,7 +6,7 @@ import {
   LEASE_KEY_PREFIX,
 } from '@cassiopeia/protocol'
 import type { CellSource } from '../cells/cell-source'
-import { loadDecoders } from '../cells/decoders'
+import { decodeLeaseRecord, keysOfSession } from '@cassiopeia/protocol'
 import type { LockResolver } from '../cells/lock-resolver'
 import { hasPrefix, visitLiveCells } from './live-cells'
 
@@ -18,11 +18,10 @@ export const LEASE_RECORDS: Buffer = Buffer.concat([LEASE_KEY_PREFIX, Buffer.fro
 /** Adds the sessions in a lease's record. */
 export function addSessions(sessions: Sessions, record: Buffer): void {
   try {
-    const { leaseRecord, leaseKeys } = loadDecoders()
-    for (const session of leaseRecord(record)) {
+    for (const session of decodeLeaseRecord(record)) {
       // Two leases that were taken in the same millisecond may have the same fence.
       const keys = sessions.get(session.fence) ?? new KeySet()
-      for (const key of leaseKeys(session)) keys.add(key.toString('latin1'))
+      for (const key of keysOfSession(session)) keys.add(key.toString('latin1'))
       sessions.set(session.fence, keys)
     }
   } catch (error) {

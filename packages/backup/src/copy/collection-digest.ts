@@ -1,3 +1,4 @@
+import { storedGroup } from '@cassiopeia/collections'
 import {
   collectionInfoOf,
   DataType,
@@ -61,8 +62,6 @@ export class CollectionDigest {
   private addStream(items: StoredItems, end: number): void {
     this.facts.add(items.at(0).toString('hex', 0, ID_BYTES))
     if (end === items.count) return
-    // The server takes long to load, and few collections have groups.
-    const { storedGroup } = require('@cassiopeia/server') as typeof import('@cassiopeia/server')
     for (const { name, lastId, consumers, pending } of items.slice(end).map(storedGroup)) {
       const group = name.toString('hex')
       const names = consumers.map((each) => `${group} ${each.name.toString('hex')}`)

@@ -20,7 +20,7 @@ import {
   valueBytesMax,
 } from '@cassiopeia/protocol'
 import type { CellPage } from '../cells/cell-source'
-import { loadDecoders } from '../cells/decoders'
+import { decodeTransactionRecord } from '@cassiopeia/protocol'
 import type { FileContent } from '../repository/saved-files'
 
 const SHA256_BYTES = 32
@@ -50,8 +50,8 @@ export class CellSurvey {
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
       const record = cellValue(cells, at)
       if (!record.includes(FILE_KEY_PREFIX)) continue
-      for (const { key, value } of loadDecoders().transactionRecord({ value: { bytes: record } })
-        .writes) {
+      const { writes } = decodeTransactionRecord({ value: { bytes: record } })
+      for (const { key, value } of writes) {
         this.addFileKey(key, value?.bytes ?? Buffer.alloc(0))
       }
     }

@@ -1,3 +1,4 @@
+import { encodeLeaseRecord, type KeyWrite } from '@cassiopeia/protocol'
 import {
   colocatedKey,
   DataType,
@@ -9,12 +10,13 @@ import {
 } from '@cassiopeia/protocol'
 import * as fileKeys from '../../../files/src/file-keys'
 import { encodeFile } from '../../../files/src/records'
-import { formOf } from '../../../server/src/protocols/redis/data-types/any-form/forms'
-import { storedSet } from '../../../server/src/protocols/redis/data-types/stored-form'
-import { type Change, ChangeList } from '../../../server/src/replication/headers/change-list'
-import type { Collection } from '../../../server/src/replication/headers/collection'
-import { Generation } from '../../../server/src/replication/headers/generation'
-import { Header } from '../../../server/src/replication/headers/header'
+import { formOf } from '@cassiopeia/collections'
+import { storedSet } from '@cassiopeia/collections'
+import { type ElementChange } from '@cassiopeia/collections'
+import { ChangeList } from '@cassiopeia/collections'
+import type { Collection } from '@cassiopeia/collections'
+import { Generation } from '@cassiopeia/collections'
+import { Header } from '@cassiopeia/collections'
 import type { KeyState } from '../../../server/src/replication/paxos/operations/advance'
 import * as records from '../../../server/src/replication/transactions/transaction-record'
 import * as leases from '../../../server/src/services/leases/lease-record'
@@ -57,7 +59,7 @@ function committed(lock: KeyLock, writes: Record<string, string | Buffer | null>
   const list = Object.entries(writes).map(([key, value]) => {
     const kind = typeof value === 'string' ? ValueKind.text : HEADER_KIND
     const stored = value === null ? null : { bytes: Buffer.from(value), kind, expiryMs: 0 }
-    return { key: bytes(key), value: stored } as records.KeyWrite
+    return { key: bytes(key), value: stored } as KeyWrite
   })
   const { next } = records.committing(lock.transaction, list)({ value: undefined } as KeyState)
   return serialCell(lock.recordKey, next!.bytes)
@@ -67,8 +69,8 @@ function committed(lock: KeyLock, writes: Record<string, string | Buffer | null>
 function largeSet(id: number, written: string[], added: string[] = [], removed: string[] = []) {
   const generation = new Generation((id * 0x9e3779b1) >>> 0, String(id).padStart(16))
   const stamp = stampAt(1).toString('hex')
-  const changeOf = (member: string): Change => {
-    const changes: Change[] = []
+  const changeOf = (member: string): ElementChange => {
+    const changes: ElementChange[] = []
     const put = (name: Buffer, value: Buffer) =>
       void changes.push({ name: name.toString('latin1'), value, stamp })
     const empty = { type: DataType.set, count: 0, bytes: 0, summary: Buffer.alloc(0), put }
@@ -156,7 +158,7 @@ describe('contents', () => {
     .map((each) => leases.withKeys(each, listed, undefined))
   const upload = (id: number) => Buffer.alloc(16, id)
   const ownCells = [
-    serialCell(leases.recordKeyOf('web'), leases.encodeRecord(record)),
+    serialCell(leases.recordKeyOf('web'), encodeLeaseRecord(record)),
     plainCell(leases.IN_USE_KEY, ''),
     plainCell(leases.recordKeyOf('damaged'), 'x'),
     serialCell('leased', 'v', { fence: FENCE }),

@@ -1,4 +1,4 @@
-import { storedList } from '@cassiopeia/server'
+import { storedList } from '@cassiopeia/collections'
 import { dataType, fill, prove, SECRET, Site, textsIn } from './world'
 
 const NODE = { secret: SECRET, repairLagMs: 100 }

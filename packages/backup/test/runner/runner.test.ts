@@ -1,6 +1,5 @@
 import { encodeFile, fileKey } from '@cassiopeia/files'
 import { pack } from '@cassiopeia/protocol'
-import { loadDecoders } from '../../src/cells/decoders'
 import { DAY_MS, HOUR_MS, World } from './world'
 
 const MIB = 2 ** 20
@@ -123,8 +122,6 @@ test('runner: an upload id that is used again for another file: each point has i
 })
 
 test('runner: a file that only the record of a transaction names: is copied', async () => {
-  // A library of the server draws a random number when it is loaded.
-  loadDecoders()
   const world = new World()
   const { cluster } = world
   const { upload, sha256, content } = world.putFile()

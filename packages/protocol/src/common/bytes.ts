@@ -80,3 +80,14 @@ export function beginsWith(bytes: Uint8Array, from: number, to: number, prefix: 
 export function bufferOf(bytes: ArrayBufferView): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
+
+/** A stamp, or anything shorter, is copied faster by `copyBytes` than by `set`. */
+const SHORT_COPY_BYTES = 16
+
+/** Copies short bytes without the view and the checks that `Buffer.from` would need. */
+export function copyOf(source: Buffer, from: number, to: number): Buffer {
+  const copy = Buffer.allocUnsafe(to - from)
+  if (to - from === source.length && source.length > SHORT_COPY_BYTES) copy.set(source)
+  else copyBytes(source, from, to, copy, 0)
+  return copy
+}

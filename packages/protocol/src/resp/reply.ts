@@ -66,6 +66,18 @@ export class MultipleReplies {
   constructor(readonly replies: readonly RespReply[]) {}
 }
 
+/** An array, set or map of strings that are encoded already, which is the same in both versions. */
+export class PackedStrings extends MultipleReplies {
+  /** @param count The number of strings. Each entry of a map has two. */
+  constructor(
+    readonly shape: 'array' | 'set' | 'map',
+    readonly count: number,
+    override readonly replies: readonly Encoded[],
+  ) {
+    super(replies)
+  }
+}
+
 /** A reply that another node has already encoded. */
 export class Encoded {
   constructor(readonly bytes: Buffer) {}

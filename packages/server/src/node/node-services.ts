@@ -1,3 +1,4 @@
+import { formOf } from '@cassiopeia/collections'
 import type { Ports } from '@cassiopeia/env'
 import { Files } from '@cassiopeia/files'
 import { ValueKind, valueBytesMax } from '@cassiopeia/protocol'
@@ -35,7 +36,6 @@ import { NodeFileStore } from '../services/files/node-file-store'
 import { AssembledValues } from '../services/keys/assembled-values'
 import { AssemblyTurns } from '../services/keys/assembly-turns'
 import { clientBudgets } from '../services/keys/client-budgets'
-import type { CollectionForm } from '../services/keys/collection-form'
 import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-reader'
 import { KeyService } from '../services/keys/key-service'
 import { NodeContext } from '../services/keys/node-context'
@@ -467,11 +467,4 @@ export class SqlLoader {
     this.service ??= new loaded.SqlService(this.context, this.ports)
     return this.service
   }
-}
-
-/** Loads the large forms of the data types when a collection first needs one. */
-function formOf(type: number): CollectionForm | undefined {
-  const forms =
-    require('../protocols/redis/data-types/any-form/forms') as typeof import('../protocols/redis/data-types/any-form/forms')
-  return forms.formOf(type)
 }

@@ -1,5 +1,5 @@
 import { bytesOf, groupsOf, PAGE_BYTES, PAGE_ITEMS } from '@cassiopeia/backup'
-import { storedHash, storedList, storedSet, storedSortedSet } from '@cassiopeia/server'
+import { storedHash, storedList, storedSet, storedSortedSet } from '@cassiopeia/collections'
 import type { RedisCaller } from './connection'
 import { SourceStream } from './source-stream'
 

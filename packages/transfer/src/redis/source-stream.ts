@@ -1,5 +1,5 @@
 import { bytesOf, groupsOf, PAGE_ITEMS } from '@cassiopeia/backup'
-import { type StoredGroup, storedStream, storedStreamWithGroups } from '@cassiopeia/server'
+import { type StoredGroup, storedStream, storedStreamWithGroups } from '@cassiopeia/collections'
 import type { RedisCaller, Reply } from './connection'
 
 type StreamId = StoredGroup['lastId']

@@ -1,4 +1,4 @@
-import { ownRefusal, refusal } from './protocol/refusals'
+import { ownRefusal, refusal } from '@cassiopeia/protocol'
 import { ALL_EVENTS, parseEvents } from './pubsub/keyspace-events'
 
 const EVENTS = 'notify-keyspace-events'

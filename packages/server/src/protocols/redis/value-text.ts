@@ -1,5 +1,5 @@
 import { decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
-import { wrongType } from './data-types/items'
+import { wrongType } from '@cassiopeia/collections'
 
 /**
  * Converts a stored value to what Redis clients see. Text and bytes stay as they are, anything else

@@ -14,7 +14,7 @@ import {
   noKeyspaceError,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { HeaderValue } from '../headers/header'
+import type { HeaderValue } from '@cassiopeia/collections'
 
 /**
  * Whether a keyspace is still the one that a client has chosen. A client finds an id by a name or a

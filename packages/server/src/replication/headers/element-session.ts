@@ -13,10 +13,10 @@ import {
   stampText,
   stampTextMs,
 } from '@cassiopeia/protocol'
-import { ChangeList } from './change-list'
+import { ChangeList } from '@cassiopeia/collections'
 import { type CellSource, ElementReader } from './element-reader'
-import type { Generation } from './generation'
-import { Header, HeaderValue } from './header'
+import type { Generation } from '@cassiopeia/collections'
+import { Header, HeaderValue } from '@cassiopeia/collections'
 import type { KnownElements } from './known-elements'
 import { LongScans, type ScanPorts } from './long-scans'
 import { type Lineage, OpenCollection } from './open-collection'

@@ -1,7 +1,7 @@
 import { invariant, type StampText } from '@cassiopeia/protocol'
-import type { Change } from './change-list'
-import type { Generation } from './generation'
-import type { Header } from './header'
+import type { ElementChange } from '@cassiopeia/collections'
+import type { Generation } from '@cassiopeia/collections'
+import type { Header } from '@cassiopeia/collections'
 import { KnownElements } from './known-elements'
 
 /** This node's knowledge of one generation. */
@@ -55,7 +55,7 @@ export class GenerationMemory {
    * Records that a quorum has all changes of a decided header.
    * @param changes All its changes above `from`, up to which they were written before.
    */
-  onWritten(header: Header, from: StampText, changes: readonly Change[]): void {
+  onWritten(header: Header, from: StampText, changes: readonly ElementChange[]): void {
     const { generation, latest } = header.fields
     const state = this.touch(generation.id, from)
     if (state.written >= latest) return

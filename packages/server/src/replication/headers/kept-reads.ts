@@ -1,7 +1,7 @@
 import { KeyMap } from '@cassiopeia/protocol'
-import { bytesOf } from './collection'
+import { bytesOf } from '@cassiopeia/collections'
 import type { StoredPage } from './known-elements'
-import type { NameRange } from './sorted-names'
+import type { NameRange } from '@cassiopeia/collections'
 
 /** Shorter pages and values are cheap to read again. */
 const PAGE_ELEMENTS_MIN = 32

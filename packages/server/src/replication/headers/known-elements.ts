@@ -1,7 +1,7 @@
 import { KeyMap } from '@cassiopeia/protocol'
-import type { Change } from './change-list'
-import type { Element } from './collection'
-import { type NameRange, SortedNames } from './sorted-names'
+import type { ElementChange } from '@cassiopeia/collections'
+import type { Element } from '@cassiopeia/collections'
+import { type NameRange, SortedNames } from '@cassiopeia/collections'
 
 /** The first elements of a range, as cells have them. */
 export interface StoredPage {
@@ -36,7 +36,7 @@ export class KnownElements {
   /** Sorted; they neither overlap nor touch. */
   private readonly spans: Span[] = []
   /** The changes that were written since each slice in progress began. */
-  private readonly loads = new Set<(readonly Change[])[]>()
+  private readonly loads = new Set<(readonly ElementChange[])[]>()
 
   /** @returns null if the element does not exist; undefined if that is unknown. */
   get(name: string): string | null | undefined {
@@ -100,7 +100,7 @@ export class KnownElements {
   }
 
   /** Takes over changes whose cells a quorum has stored. */
-  apply(changes: readonly Change[]): void {
+  apply(changes: readonly ElementChange[]): void {
     for (const missed of this.loads) missed.push(changes)
     for (const { name, value } of changes) this.set(name, value)
   }
@@ -110,7 +110,7 @@ export class KnownElements {
    * written while it was in progress, so those are applied again.
    */
   async load<Answer>(slice: () => Promise<Answer>, keep: (answer: Answer) => void): Promise<void> {
-    const missed: (readonly Change[])[] = []
+    const missed: (readonly ElementChange[])[] = []
     this.loads.add(missed)
     try {
       keep(await slice())

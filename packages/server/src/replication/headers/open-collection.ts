@@ -5,7 +5,7 @@ import {
   sha256Hex,
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
-import type { ChangeList } from './change-list'
+import type { ChangeList } from '@cassiopeia/collections'
 import {
   bytesOf,
   type Collection,
@@ -13,12 +13,12 @@ import {
   type ElementRange,
   type ScanInput,
   type Steps,
-} from './collection'
+} from '@cassiopeia/collections'
 import { type ElementReader, rangeBeyond } from './element-reader'
-import type { Generation } from './generation'
-import { Header, type HeaderFields, HeaderValue } from './header'
+import type { Generation } from '@cassiopeia/collections'
+import { Header, type HeaderFields, HeaderValue } from '@cassiopeia/collections'
 import { PAGE_BYTES_MAX, type StoredPage } from './known-elements'
-import type { NameRange } from './sorted-names'
+import type { NameRange } from '@cassiopeia/collections'
 
 /**
  * A header lists at most this many bytes of changes. The rest of a cell is for its other fields.

@@ -1,8 +1,8 @@
+import { copyOf } from '@cassiopeia/protocol'
 import {
   CELL_STAMP_AT,
   cellKey,
   compareStamps,
-  copyBytes,
   invariant,
   isSerial,
   readUint32,
@@ -99,14 +99,6 @@ export function isLater(a: Buffer, aAt: number, b: Buffer, bAt: number): boolean
 
 export function copyOfStamp(stamps: Buffer, at: number): Buffer {
   return copyOf(stamps, at, at + STAMP_BYTES)
-}
-
-/** Copies short bytes without the view and the checks that `Buffer.from` would need. */
-export function copyOf(source: Buffer, from: number, to: number): Buffer {
-  const copy = Buffer.allocUnsafe(to - from)
-  if (to - from === source.length && source.length > STAMP_BYTES) copy.set(source)
-  else copyBytes(source, from, to, copy, 0)
-  return copy
 }
 
 /** Up to this length a loop is faster than a call of native code. */

@@ -8,7 +8,8 @@ import {
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
-import { barring, decodeRecord, type KeyWrite, renewalsOf } from './transaction-record'
+import { barring, renewalsOf } from './transaction-record'
+import { decodeTransactionRecord, type KeyWrite } from '@cassiopeia/protocol'
 import { nameOf, type SeenKey } from './transaction-view'
 
 /**
@@ -201,7 +202,7 @@ export class KeyLocks {
     // The record has gone with its keyspace, so the transaction has written to no other one.
     if (serial.isPurged(recordKey)) return this.unlock(key, transaction, undefined)
     const untilMs = time.refresh() + ATTEMPT_MS
-    const renewals = renewalsOf(decodeRecord(await serial.read(recordKey, untilMs)), transaction)
+    const renewals = renewalsOf(decodeTransactionRecord(await serial.read(recordKey, untilMs)), transaction)
     if (renewals > noticed.renewals) {
       noticed.renewals = renewals
       noticed.sinceMs = time.refresh()

@@ -2,16 +2,8 @@ import type { Timer, Timers } from '@cassiopeia/env'
 import { CassioError, invariant } from '@cassiopeia/protocol'
 import type { KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
-import {
-  committing,
-  decodeRecord,
-  emptying,
-  isBarred,
-  type KeyWrite,
-  recordKeyOf,
-  renewing,
-  writesBytes,
-} from './transaction-record'
+import { committing, emptying, isBarred, recordKeyOf, renewing, writesBytes } from './transaction-record'
+import { decodeTransactionRecord, type KeyWrite } from '@cassiopeia/protocol'
 
 /** A node commits at most this many transactions with several keys at a time in a keyspace. */
 const SLOTS_MAX = 1_024
@@ -118,7 +110,7 @@ export class RecordSlots {
    * @throws CassioError.
    */
   async hasKeptLocks({ key }: RecordSlot, transaction: string, deadlineMs: number) {
-    return !isBarred(decodeRecord(await this.parts.serial.read(key, deadlineMs)), transaction)
+    return !isBarred(decodeTransactionRecord(await this.parts.serial.read(key, deadlineMs)), transaction)
   }
 
   /** Asks other nodes to wait longer for a transaction's locks. @throws CassioError. */
@@ -164,7 +156,7 @@ export class RecordSlots {
     // A whole round is necessary: if only a minority has the latest record, the round decides on
     // it.
     const found = await serial.run(slot.key, poll, untilMs, { mayRepeat: true })
-    const { transaction, writes } = decodeRecord(found as KeyState)
+    const { transaction, writes } = decodeTransactionRecord(found as KeyState)
     await apply(transaction, writes)
     await this.empty(slot, transaction, writes)
   }

@@ -9,7 +9,7 @@ import {
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../headers/element-session'
-import { valueBytesOf } from '../headers/header'
+import { valueBytesOf } from '@cassiopeia/collections'
 import type { KeyState } from '../paxos/operations/advance'
 
 /** The state of a key, as a transaction reads it. */

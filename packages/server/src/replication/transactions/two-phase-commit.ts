@@ -23,7 +23,7 @@ import {
   RecordSlots,
   type RecordSlotsParts,
 } from './record-slots'
-import type { KeyWrite } from './transaction-record'
+import type { KeyWrite } from '@cassiopeia/protocol'
 import {
   nameOf,
   READ_BYTES_MAX,

@@ -1,6 +1,6 @@
 import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
-import type { Collection, Steps } from '../../replication/headers/collection'
-import type { CollectionForm, PageLimits } from '../keys/collection-form'
+import type { Collection, Steps } from '@cassiopeia/collections'
+import type { CollectionForm, PageLimits } from '@cassiopeia/collections'
 import type { FoundValue } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 import type { AtomicKeys } from '../keys/transaction-keys'

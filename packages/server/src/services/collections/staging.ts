@@ -10,7 +10,7 @@ import {
   sha256Hex,
   tokenOfPartition,
 } from '@cassiopeia/protocol'
-import { headerOf } from '../../replication/headers/header'
+import { headerOf } from '@cassiopeia/collections'
 import type { FoundCollection, FoundValue } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 import type { AtomicKeys } from '../keys/transaction-keys'

@@ -1,5 +1,5 @@
 import { DEFAULT_EXPIRY } from '@cassiopeia/protocol'
-import type { CollectionPage } from '../keys/collection-form'
+import type { CollectionPage } from '@cassiopeia/collections'
 import type { TransactionKeys } from '../keys/transaction-keys'
 import {
   inAttempts,

@@ -18,7 +18,7 @@ import {
 } from '@cassiopeia/protocol'
 import { parseKey } from '../../replication/coordinator/explainer'
 import { PAGE_BYTES_MAX } from '../../replication/replica/page-reader'
-import type { CollectionForms } from './collection-form'
+import type { CollectionForms } from '@cassiopeia/collections'
 import type { FoundValue } from './key-operation'
 import type { KeyService } from './key-service'
 

@@ -9,8 +9,8 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import { firstCellValue, type Generation } from '../../replication/headers/generation'
-import { headerOf } from '../../replication/headers/header'
+import { firstCellValue, type Generation } from '@cassiopeia/collections'
+import { headerOf } from '@cassiopeia/collections'
 import { nameOf, type TransactionView } from '../../replication/transactions/transaction-view'
 import {
   type FoundCollection,

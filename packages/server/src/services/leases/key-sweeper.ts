@@ -6,7 +6,7 @@ import { PeerInterface } from '../../cluster/topology/peer-interface'
 import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { FenceRules } from './fence-rules'
-import { isFence, keysOf, type LeaseSession } from './lease-record'
+import { isFence, keysOfSession, type LeaseSession } from '@cassiopeia/protocol'
 import type { LeaseStore } from './lease-store'
 
 /** The time limit of each key. It includes the work on the other keys of its wave. */
@@ -94,7 +94,7 @@ export class KeySweeper {
     canWait = false,
   ): Promise<void> {
     const timed = (key: Buffer) => work(key, this.store.nowMs() + KEY_MS_MAX)
-    return this.waves.run({ keys: keysOf(session), canWait, isOver, work: timed })
+    return this.waves.run({ keys: keysOfSession(session), canWait, isOver, work: timed })
   }
 }
 

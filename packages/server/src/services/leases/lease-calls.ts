@@ -40,20 +40,8 @@ import {
 } from './lease-checks'
 import { type HomeCall, isAtHome, type LeaseForwarder } from './lease-forwarder'
 import type { LeaseLimit } from './lease-limit'
-import {
-  decodeRecord,
-  heldSession,
-  holderOf,
-  IN_USE_KEY,
-  keyCountOf,
-  keysOf,
-  type LeaseRecord,
-  type LeaseSession,
-  withEnded,
-  withKeys,
-  withNewSession,
-  withSession,
-} from './lease-record'
+import { decodeLeaseRecord, keysOfSession, type LeaseRecord, type LeaseSession } from '@cassiopeia/protocol'
+import { heldSession, holderOf, IN_USE_KEY, keyCountOf, withEnded, withKeys, withNewSession, withSession } from './lease-record'
 import { bytesValue, type LeaseStore } from './lease-store'
 
 /** At most this many keys are written at a time by one call. */
@@ -298,7 +286,7 @@ export class LeaseCalls {
     // live.
     store.notify(deadlineMs).catch(() => {})
     await this.shared.sweeper.sweep(session, isOver)
-    if (!isOver()) return keysOf(session).slice(0, RETURNED_KEYS_MAX)
+    if (!isOver()) return keysOfSession(session).slice(0, RETURNED_KEYS_MAX)
     const message = 'the lease has ended, but not all of its keys are deleted yet'
     const code = node.isStopping ? 'CASSIO_CLOSED' : 'CASSIO_TIMEOUT'
     throw new CassioError(code, message, { applied: 'unknown' })
@@ -306,7 +294,7 @@ export class LeaseCalls {
 
   private async firstKeysOf({ name, fence }: LeaseSessionParams, deadlineMs: number) {
     const session = (await this.store.read(name, deadlineMs)).find((each) => each.fence === fence)
-    return session === undefined ? [] : keysOf(session).slice(0, RETURNED_KEYS_MAX)
+    return session === undefined ? [] : keysOfSession(session).slice(0, RETURNED_KEYS_MAX)
   }
 
   private async list(
@@ -319,7 +307,7 @@ export class LeaseCalls {
     const pageMs = deadlineMs - this.store.nowMs()
     const records = this.store.scan({ prefix, after, level: 'QUORUM', keysOnly: false, pageMs })
     for await (const { name, bytes } of records) {
-      const session = decodeRecord(bytes).at(-1)
+      const session = decodeLeaseRecord(bytes).at(-1)
       if (session === undefined || !mayUseName(login, this.store.keyspaceId, name)) continue
       if (!mayUseSession(caller, session)) continue
       const { fence, ttlMs, user } = session

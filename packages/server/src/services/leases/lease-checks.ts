@@ -1,30 +1,31 @@
-import {
-  BACKUP_LEASE_PREFIX,
-  CassioError,
-  checkNotColocated,
-  checkSizes,
-  type GivenValue,
-  inKeyspace,
-  isKeyspaceId,
-  KEY_KINDS,
-  keyspaceIdOfKey,
-  kindOfKey,
-  LEASE_KEYS_MAX,
-  LEASE_NAME_BYTES_MAX,
-  LEASE_TTL_MS,
-  LEASE_WRITES_MAX,
-  type LeaseSessionParams,
-  type LeasesParams,
-  type LeaseTakeParams,
-  type LeaseWriteParams,
-  leaseNameFault,
-  type Permissions,
-  withoutKeyspace,
-} from '@cassiopeia/protocol'
+import { BACKUP_LEASE_PREFIX } from '@cassiopeia/protocol'
+import { CassioError } from '@cassiopeia/protocol'
+import { checkNotColocated } from '@cassiopeia/protocol'
+import { checkSizes } from '@cassiopeia/protocol'
+import { type GivenValue } from '@cassiopeia/protocol'
+import { inKeyspace } from '@cassiopeia/protocol'
+import { isKeyspaceId } from '@cassiopeia/protocol'
+import { KEY_KINDS } from '@cassiopeia/protocol'
+import { keyspaceIdOfKey } from '@cassiopeia/protocol'
+import { kindOfKey } from '@cassiopeia/protocol'
+import { LEASE_KEYS_MAX } from '@cassiopeia/protocol'
+import { LEASE_NAME_BYTES_MAX } from '@cassiopeia/protocol'
+import { LEASE_TTL_MS } from '@cassiopeia/protocol'
+import { LEASE_WRITES_MAX } from '@cassiopeia/protocol'
+import { type LeaseSessionParams } from '@cassiopeia/protocol'
+import { type LeasesParams } from '@cassiopeia/protocol'
+import { type LeaseTakeParams } from '@cassiopeia/protocol'
+import { type LeaseWriteParams } from '@cassiopeia/protocol'
+import { leaseNameFault } from '@cassiopeia/protocol'
+import { type Permissions } from '@cassiopeia/protocol'
+import { withoutKeyspace } from '@cassiopeia/protocol'
 import { keyText } from '../../cluster/access/key-text'
-import type { Login } from '../../cluster/access/login'
-import { isStamp, isValue } from '../keys/serial-call'
-import { isFence, keysOf, type LeaseSession } from './lease-record'
+import { type Login } from '../../cluster/access/login'
+import { isStamp } from '../keys/serial-call'
+import { isValue } from '../keys/serial-call'
+import { isFence } from '@cassiopeia/protocol'
+import { type LeaseSession } from '@cassiopeia/protocol'
+import { keysOfSession } from '@cassiopeia/protocol'
 
 /** Parses and validates the parameters of clients' calls. The parsers throw CASSIO_INVALID. */
 
@@ -132,7 +133,7 @@ export function mayUseName({ permissions }: Login, keyspaceId: number, name: str
 }
 
 export function mayUseSession({ permissions }: LeaseUser, session: LeaseSession): boolean {
-  return permissions.isRoot || keysOf(session).every((key) => permissions.mayWrite(key))
+  return permissions.isRoot || keysOfSession(session).every((key) => permissions.mayWrite(key))
 }
 
 /** @throws CassioError CASSIO_FORBIDDEN; CASSIO_UNAUTHORIZED once the login has ended. */

@@ -5,7 +5,8 @@ import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { KeySweeper } from './key-sweeper'
 import { LeaseExpiry, type Liveness } from './lease-expiry'
 import type { LeaseLimit } from './lease-limit'
-import { keyCountOf, LEADER_KEY, type LeaseRecord, STANDBY_KEY, withEnded } from './lease-record'
+import { keyCountOf, LEADER_KEY, STANDBY_KEY, withEnded } from './lease-record'
+import { type LeaseRecord } from '@cassiopeia/protocol'
 import { bytesValue, type LeaseStore, RecordFinder } from './lease-store'
 
 export interface LeaseKeeperPorts {

@@ -20,16 +20,8 @@ import {
 import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { NodeContext } from '../keys/node-context'
-import {
-  decodeRecord,
-  encodeRecord,
-  heartbeatKeyOf,
-  heldSession,
-  type LeaseRecord,
-  NOTICE_KEYS,
-  nameIn,
-  recordKeyOf,
-} from './lease-record'
+import { decodeLeaseRecord, encodeLeaseRecord, type LeaseRecord } from '@cassiopeia/protocol'
+import { heartbeatKeyOf, heldSession, NOTICE_KEYS, nameIn, recordKeyOf } from './lease-record'
 
 /** A record that a scan has found. `bytes` is empty if only keys were asked for. */
 export interface FoundRecord {
@@ -78,7 +70,7 @@ export class LeaseStore {
   }
 
   async read(name: string, deadlineMs: number): Promise<LeaseRecord> {
-    return decodeRecord((await this.serial.read(this.recordKey(name), deadlineMs)).value?.bytes)
+    return decodeLeaseRecord((await this.serial.read(this.recordKey(name), deadlineMs)).value?.bytes)
   }
 
   /**
@@ -86,7 +78,7 @@ export class LeaseStore {
    * user of that session are reliable in the result. A session that has ended is never held again.
    */
   async readWhileHeld(name: string, fence: Moment, deadlineMs: number): Promise<LeaseRecord> {
-    const recordIn = ({ value }: KeyState) => decodeRecord(value?.bytes)
+    const recordIn = ({ value }: KeyState) => decodeLeaseRecord(value?.bytes)
     const isHeld = (keyState: KeyState) => heldSession(recordIn(keyState))?.fence === fence
     return recordIn(await this.serial.readWhile(this.recordKey(name), isHeld, deadlineMs))
   }
@@ -94,7 +86,7 @@ export class LeaseStore {
   /** Like `read`, but it never competes with a change. @returns undefined if replicas disagree. */
   async lookUp(name: string, deadlineMs: number): Promise<LeaseRecord | undefined> {
     const found = await this.serial.lookUp(this.recordKey(name), deadlineMs)
-    return found && decodeRecord(found.value?.bytes)
+    return found && decodeLeaseRecord(found.value?.bytes)
   }
 
   /**
@@ -108,11 +100,11 @@ export class LeaseStore {
     change: (record: LeaseRecord, stamp: StampText) => LeaseRecord,
   ): Promise<LeaseRecord> {
     const operation = ({ value }: KeyState, stamp: StampText): Effect => {
-      const before = decodeRecord(value?.bytes)
+      const before = decodeLeaseRecord(value?.bytes)
       const result = change(before, stamp)
       if (result === before) return { result }
       if (result.length === 0) return value === undefined ? { result } : { next: null, result }
-      const bytes = encodeRecord(result)
+      const bytes = encodeLeaseRecord(result)
       if (bytes.length > (value?.bytes.length ?? 0)) this.checkSize(bytes)
       return { next: bytesValue(bytes), result }
     }

@@ -9,7 +9,7 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
-import { storedList } from '../../../src/protocols/redis/data-types/stored-form'
+import { storedList } from '@cassiopeia/collections'
 import { collect, connectClient } from '../../node/support'
 import { BLOCK, startWorld, type World } from './support'
 

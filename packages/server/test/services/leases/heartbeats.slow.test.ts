@@ -1,6 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { SerialService } from '../../../src/replication/paxos/serial-service'
-import { decodeRecord, recordKeyOf } from '../../../src/services/leases/lease-record'
+import { decodeLeaseRecord } from '@cassiopeia/protocol'
+import { recordKeyOf } from '../../../src/services/leases/lease-record'
 import { withCluster } from '../../node/support'
 import { interceptSteps } from '../../replication/paxos/steps/steps'
 import { connect } from './support'
@@ -40,7 +41,7 @@ test.each([
         await keep(version)
       }
       const { value } = await cluster.run(serial.read(KEY, Number.POSITIVE_INFINITY))
-      const params = { name: NAME, fence: decodeRecord(value!.bytes)[0]!.fence }
+      const params = { name: NAME, fence: decodeLeaseRecord(value!.bytes)[0]!.fence }
       if (end === 'release') await cluster.run(lease.release())
       else await cluster.run((await connect(cluster, 'rival')).lease(NAME, TERMS))
       await keep('over')

@@ -1,12 +1,8 @@
 import { FenceRules } from '../../../src/services/leases/fence-rules'
 import { KeyWaves, WAVE_KEYS } from '../../../src/services/leases/key-sweeper'
 import { LeaseExpiry } from '../../../src/services/leases/lease-expiry'
-import {
-  heldSession,
-  keysOf,
-  withKeys,
-  withNewSession,
-} from '../../../src/services/leases/lease-record'
+import { heldSession, withKeys, withNewSession } from '../../../src/services/leases/lease-record'
+import { keysOfSession } from '@cassiopeia/protocol'
 
 /** Reads the heartbeats of `silent` dead and `alive` live sessions ten times a second. @returns when the first ends. */
 function endMs(
@@ -117,7 +113,7 @@ describe('leases: records and fences', () => {
     const keys = [Buffer.from('a')]
     const session = heldSession(withNewSession([], { id: '', fence: '', ttlMs: 1_000, user: '' }))!
     const listed = withKeys(session, keys, { sequence: 2, keys: [] })
-    expect(keysOf(withKeys(listed, [], { sequence: 1, keys }))).toEqual(keys)
-    expect(keysOf(withKeys(listed, [], { sequence: 3, keys }))).toEqual([])
+    expect(keysOfSession(withKeys(listed, [], { sequence: 1, keys }))).toEqual(keys)
+    expect(keysOfSession(withKeys(listed, [], { sequence: 3, keys }))).toEqual([])
   })
 })

@@ -1,7 +1,7 @@
-import type { ScanRequest } from '../data-types/scan-items'
-import type { LexRange, ScoreRange } from '../data-types/sorted-set-ranges'
-import { parseInteger, smallInteger } from '../protocol/integers'
-import { refusal, syntaxError } from '../protocol/refusals'
+import type { ScanRequest } from '@cassiopeia/collections'
+import type { LexRange, ScoreRange } from '@cassiopeia/collections'
+import { parseInteger, smallInteger } from '@cassiopeia/protocol'
+import { refusal, syntaxError } from '@cassiopeia/protocol'
 import { Glob } from './glob'
 
 /**

@@ -1,6 +1,6 @@
 import { EXPIRY_MS_MAX } from '@cassiopeia/protocol'
-import { parseInteger } from '../protocol/integers'
-import { refusal } from '../protocol/refusals'
+import { parseInteger } from '@cassiopeia/protocol'
+import { refusal } from '@cassiopeia/protocol'
 
 /**
  * The unit of a time, named like SET's options: seconds or milliseconds, from now or since 1970.

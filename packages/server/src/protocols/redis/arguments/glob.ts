@@ -1,4 +1,4 @@
-import { ownRefusal } from '../protocol/refusals'
+import { ownRefusal } from '@cassiopeia/protocol'
 
 /**
  * The longest pattern, in bytes. At this length matching takes at most 32 steps for each byte of a

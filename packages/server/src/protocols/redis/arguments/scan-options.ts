@@ -1,5 +1,5 @@
-import { parseInteger } from '../protocol/integers'
-import { syntaxError } from '../protocol/refusals'
+import { parseInteger } from '@cassiopeia/protocol'
+import { syntaxError } from '@cassiopeia/protocol'
 import { Glob } from './glob'
 
 const COUNT_DEFAULT = 10

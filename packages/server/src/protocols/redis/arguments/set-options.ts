@@ -1,4 +1,4 @@
-import { syntaxError } from '../protocol/refusals'
+import { syntaxError } from '@cassiopeia/protocol'
 import { parsePositiveExpiryMs, type TimeUnit } from './expiry-time'
 
 /** The options of SET and GETEX. */

@@ -1,5 +1,5 @@
 import { ValueKind, valueBytesMax, withoutKeyspace } from '@cassiopeia/protocol'
-import type { Trim, WantedId } from '../data-types/stream'
+import type { Trim, WantedId } from '@cassiopeia/collections'
 import {
   after,
   before,
@@ -9,9 +9,9 @@ import {
   ID_MIN,
   ID_PART_MAX,
   type StreamId,
-} from '../data-types/stream-id'
-import type { StreamEntry } from '../data-types/stream-port'
-import { refusal, shown, syntaxError } from '../protocol/refusals'
+} from '@cassiopeia/collections'
+import type { StreamEntry } from '@cassiopeia/collections'
+import { refusal, shown, syntaxError } from '@cassiopeia/protocol'
 import { type Reply, ReplyError } from '../protocol/reply'
 import { argument, block, oneOf, optional, word } from './command-arguments'
 import { parseIndex } from './data-arguments'

@@ -1,4 +1,4 @@
-import { smallIntegerIn } from './integers'
+import { smallIntegerIn } from '@cassiopeia/protocol'
 import type { RequestReader } from './request-reader'
 
 /** The requests that `KeyRequests` executes, by the names of their commands. */

@@ -7,15 +7,16 @@ import {
   formatScore,
   MultipleReplies,
   NO_ARRAY,
+  PackedStrings,
   Pairs,
   Push,
+  replyBytes as out,
   type RespReply as Reply,
   ReplyError,
   type RespVersion,
   Status,
   Verbatim,
 } from '@cassiopeia/protocol'
-import { ReplyBytes } from './reply-bytes'
 
 export {
   BigNumber,
@@ -34,18 +35,6 @@ export {
   Verbatim,
 } from '@cassiopeia/protocol'
 
-/** An array, set or map of strings that are encoded already, which is the same in both versions. */
-export class PackedStrings extends MultipleReplies {
-  /** @param count The number of strings. Each entry of a map has two. */
-  constructor(
-    readonly shape: 'array' | 'set' | 'map',
-    readonly count: number,
-    override readonly replies: readonly Encoded[],
-  ) {
-    super(replies)
-  }
-}
-
 export const OK = new Status('OK')
 
 /**
@@ -61,8 +50,6 @@ const STAR = 42
 const MAP = 37
 const PUSH = 62
 const SET = 126
-
-const out = new ReplyBytes()
 
 /**
  * Encodes a reply.

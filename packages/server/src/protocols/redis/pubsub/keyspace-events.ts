@@ -16,7 +16,7 @@ import { watchLevelFor } from '../../../replication/watch/watched-replicas'
 import type { WatchEvent } from '../../../replication/watch/watcher'
 import type { Watches } from '../../../replication/watch/watches'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
-import { ownRefusal } from '../protocol/refusals'
+import { ownRefusal } from '@cassiopeia/protocol'
 import { ChangeFollower } from './change-follower'
 
 /** The prefix of all channels for changes of keys. */

@@ -8,7 +8,8 @@ import {
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import type { Due } from '../../../base/common/deadlines'
-import { copyOf, copyOfStamp } from '../../replica/promises'
+import { copyOf } from '@cassiopeia/protocol'
+import { copyOfStamp } from '../../replica/promises'
 import { type Acceptor, Step, type StepAnswer, StepKind, type StepSink } from '../steps/step'
 import type { Electorate } from './electorate'
 

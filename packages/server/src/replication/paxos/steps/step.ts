@@ -1,5 +1,5 @@
 import { type CassioError, cellKey, type StampText } from '@cassiopeia/protocol'
-import { copyOf } from '../../replica/promises'
+import { copyOf } from '@cassiopeia/protocol'
 
 /**
  * A step is what a coordinator asks of one replica about one key. Its way:

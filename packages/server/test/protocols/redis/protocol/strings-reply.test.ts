@@ -1,5 +1,6 @@
-import { bytesIn, encodeReply, PackedStrings } from '../../../../src/protocols/redis/protocol/reply'
-import { StringsReply, unpacked } from '../../../../src/protocols/redis/protocol/strings-reply'
+import { bytesIn, encodeReply } from '../../../../src/protocols/redis/protocol/reply'
+import { PackedStrings } from '@cassiopeia/protocol'
+import { StringsReply, unpacked } from '@cassiopeia/collections'
 
 describe('replies of many strings', () => {
   test.each([0, 1_024, 1_026, 2_048])(

@@ -1,14 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CELL_STAMP_AT, makeSerialCell, NEVER, NO_STAMP, STAMP_BYTES } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../../test/seed'
-import {
-  lpop,
-  lpush,
-  lrem,
-  lset,
-  rpop,
-  rpush,
-} from '../../../../src/protocols/redis/data-types/list'
+import { lpop, lpush, lrem, lset, rpop, rpush } from '../../../../../collections/src/list'
 import {
   applyDifference,
   differenceOf,

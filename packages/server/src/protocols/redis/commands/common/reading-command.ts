@@ -10,7 +10,7 @@ import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import type { CommandSpec } from '../../command'
 import { forEach, ReplySizeLimit } from '../../key-batch'
 import { keysOf, type MultiKeyOperation } from '../../multi-key-command'
-import { ownRefusal } from '../../protocol/refusals'
+import { ownRefusal } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

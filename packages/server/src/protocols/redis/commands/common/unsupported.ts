@@ -1,4 +1,4 @@
-import { ownRefusal } from '../../protocol/refusals'
+import { ownRefusal } from '@cassiopeia/protocol'
 import type { ReplyError } from '../../protocol/reply'
 
 /** Commands of Redis 7 that do not make sense here, or are not implemented yet. */

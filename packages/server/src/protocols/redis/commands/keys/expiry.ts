@@ -8,7 +8,7 @@ import {
 import { parseExpiryMs, type TimeUnit } from '../../arguments/expiry-time'
 import type { CommandSpec } from '../../command'
 import { keyCommand } from '../../key-command'
-import { refusal, shown } from '../../protocol/refusals'
+import { refusal, shown } from '@cassiopeia/protocol'
 
 const NO_KEY = -2
 const NO_EXPIRY = -1

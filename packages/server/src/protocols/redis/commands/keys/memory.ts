@@ -9,8 +9,8 @@ import {
 } from '@cassiopeia/protocol'
 import { argument, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { parseInteger } from '../../protocol/integers'
-import { syntaxError } from '../../protocol/refusals'
+import { parseInteger } from '@cassiopeia/protocol'
+import { syntaxError } from '@cassiopeia/protocol'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 
 /**

@@ -1,10 +1,10 @@
 import { HEADER_KIND, ITEMS_TYPE_AT, STAMP_BYTES, stampMs, ValueKind } from '@cassiopeia/protocol'
 import type { FoundValue } from '../../../../services/keys/key-operation'
 import type { CommandSpec } from '../../command'
-import { itemsEncoding, largeEncoding, textEncoding } from '../../data-types/any-form/encoding'
-import type { DataType } from '../../data-types/items'
+import { itemsEncoding, largeEncoding, textEncoding } from '@cassiopeia/collections'
+import type { DataType } from '@cassiopeia/protocol'
 import { textOf } from '../../key-command'
-import { refusal } from '../../protocol/refusals'
+import { refusal } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 

@@ -5,7 +5,7 @@ import type { CommandSpec } from '../../command'
 import { forEach } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import { forAllKeys, listKeys, scanKeys } from '../../key-scan'
-import { refusal } from '../../protocol/refusals'
+import { refusal } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

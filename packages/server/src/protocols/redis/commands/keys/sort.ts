@@ -4,7 +4,7 @@ import {
   type Collection,
   PAGE_ELEMENTS_MAX,
   type Steps,
-} from '../../../../replication/headers/collection'
+} from '@cassiopeia/collections'
 import type { FoundValue } from '../../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import {
@@ -24,16 +24,16 @@ import {
   type SortSource,
   sorted,
   sortSourceOf,
-} from '../../data-types/any-form/sorting'
-import { hget } from '../../data-types/hash'
-import { hget as hgetLarge } from '../../data-types/large/hash'
-import { pause, runSteps } from '../../data-types/large/steps'
-import { storedList } from '../../data-types/stored-form'
+} from '@cassiopeia/collections'
+import { smallHash } from '@cassiopeia/collections'
+import { largeHash } from '@cassiopeia/collections'
+import { pause, runSteps } from '@cassiopeia/collections'
+import { storedList } from '@cassiopeia/collections'
 import { dataOf, dataValue, largeOf, textOf, typeOf } from '../../key-command'
 import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../../multi-key-command'
-import { ownRefusal, syntaxError } from '../../protocol/refusals'
+import { ownRefusal, syntaxError } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
-import { StringsReply } from '../../protocol/strings-reply'
+import { StringsReply } from '@cassiopeia/collections'
 import { prefixOf } from '../../whole-keys'
 import { readAndRun } from '../common/reading-command'
 
@@ -250,5 +250,5 @@ function findBy(keys: Finder, pattern: Buffer, element: Buffer): Buffer | undefi
   if (!isField) return type === 'string' ? textOf(found) : undefined
   if (type !== 'hash') return undefined
   const [large, field] = [largeOf(found, DataType.hash), pattern.subarray(arrow + 2)]
-  return (large === undefined ? hget(found.bytes, field) : hgetLarge(large, field)) ?? undefined
+  return (large === undefined ? smallHash.hget(found.bytes, field) : largeHash.hget(large, field)) ?? undefined
 }

@@ -1,8 +1,8 @@
 import { argument, oneOf, word } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import type { Side } from '../../data-types/list'
+import type { Side } from '@cassiopeia/collections'
 import { type MultiKeyOperation, multiKeyCommand } from '../../multi-key-command'
-import { syntaxError } from '../../protocol/refusals'
+import { syntaxError } from '@cassiopeia/protocol'
 import { popping, pushing, rotating } from './list-operations'
 
 const SOURCE = { name: 'source', type: 'key' } as const

@@ -1,7 +1,7 @@
 import type { KeyOperation } from '../../../../services/keys/key-operation'
-import { DataType } from '../../data-types/items'
-import * as large from '../../data-types/large/list'
-import * as list from '../../data-types/list'
+import { DataType } from '@cassiopeia/protocol'
+import { largeList as large } from '@cassiopeia/collections'
+import { smallList as list } from '@cassiopeia/collections'
 import { type FormOperations, inForms } from '../../in-forms'
 import type { Reply } from '../../protocol/reply'
 

@@ -7,7 +7,7 @@ import {
 } from '@cassiopeia/protocol'
 import { argument, KEY, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { ownRefusal, wrongCount } from '../../protocol/refusals'
+import { ownRefusal, wrongCount } from '@cassiopeia/protocol'
 import { OK, type Reply } from '../../protocol/reply'
 
 const ONE_KEY = { first: 1, last: 1, step: 1 }

@@ -2,7 +2,7 @@ import { argument, argumentDocs, many, oneOf, optional } from '../../arguments/c
 import { Glob } from '../../arguments/glob'
 import type { CommandSpec } from '../../command'
 import { keysOf as keysAmong } from '../../multi-key-command'
-import { ownRefusal, refusal, syntaxError } from '../../protocol/refusals'
+import { ownRefusal, refusal, syntaxError } from '@cassiopeia/protocol'
 import { type Reply, Status } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommand, type Subcommands } from '../../subcommands'

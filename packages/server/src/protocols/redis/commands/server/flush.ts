@@ -4,7 +4,7 @@ import { oneOf, optional, word } from '../../arguments/command-arguments'
 import { commandRefused } from '../../check-command'
 import type { CommandSpec } from '../../command'
 import { mayFlush } from '../../demands'
-import { syntaxError } from '../../protocol/refusals'
+import { syntaxError } from '@cassiopeia/protocol'
 import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

@@ -1,8 +1,8 @@
 import { DataType } from '@cassiopeia/protocol'
 import type { FoundValue, KeyOperation } from '../../../../services/keys/key-operation'
-import type { Change } from '../../data-types/change'
-import { LargeSortedSet } from '../../data-types/large/sorted-set/large-sorted-set'
-import { type Present, type SortedMembers, sortedMembersOf } from '../../data-types/sorted-members'
+import type { Change } from '@cassiopeia/collections'
+import { LargeSortedSet } from '@cassiopeia/collections'
+import { type Present, type SortedMembers, sortedMembersOf } from '@cassiopeia/collections'
 import { changing, dataOf, inBothForms, largeOf } from '../../key-command'
 import type { Reply } from '../../protocol/reply'
 

@@ -1,25 +1,33 @@
 import { DataType } from '@cassiopeia/protocol'
-import type { KeyOperation } from '../../../../services/keys/key-operation'
-import { argument, block, many, oneOf, optional, word } from '../../arguments/command-arguments'
-import {
-  parseCountFrom,
-  parseIndex,
-  parseLexRange,
-  parseScore,
-  parseScoreRange,
-} from '../../arguments/data-arguments'
-import type { CommandSpec } from '../../command'
-import { LargeSortedSet } from '../../data-types/large/sorted-set/large-sorted-set'
-import type { ScoredMember } from '../../data-types/scored-items'
-import type { Present } from '../../data-types/sorted-members'
-import * as sorted from '../../data-types/sorted-set'
-import * as ranges from '../../data-types/sorted-set-ranges'
+import { type KeyOperation } from '../../../../services/keys/key-operation'
+import { argument } from '../../arguments/command-arguments'
+import { block } from '../../arguments/command-arguments'
+import { many } from '../../arguments/command-arguments'
+import { oneOf } from '../../arguments/command-arguments'
+import { optional } from '../../arguments/command-arguments'
+import { word } from '../../arguments/command-arguments'
+import { parseCountFrom } from '../../arguments/data-arguments'
+import { parseIndex } from '../../arguments/data-arguments'
+import { parseLexRange } from '../../arguments/data-arguments'
+import { parseScore } from '../../arguments/data-arguments'
+import { parseScoreRange } from '../../arguments/data-arguments'
+import { type CommandSpec } from '../../command'
+import { LargeSortedSet } from '@cassiopeia/collections'
+import { type ScoredMember } from '@cassiopeia/collections'
+import { type Present } from '@cassiopeia/collections'
 import { inForms } from '../../in-forms'
-import { type KeyPlan, keyCommandsOf } from '../../key-command'
-import { refusal, syntaxError } from '../../protocol/refusals'
-import { Double, Pairs, type Reply } from '../../protocol/reply'
-import { changingSorted, readingSorted } from './sorted-set-operations'
+import { type KeyPlan } from '../../key-command'
+import { keyCommandsOf } from '../../key-command'
+import { refusal } from '@cassiopeia/protocol'
+import { syntaxError } from '@cassiopeia/protocol'
+import { Double } from '../../protocol/reply'
+import { Pairs } from '../../protocol/reply'
+import { type Reply } from '../../protocol/reply'
+import { changingSorted } from './sorted-set-operations'
+import { readingSorted } from './sorted-set-operations'
 import { RANGE_COMMANDS } from './sorted-set-ranges'
+import { smallSortedSet as sorted } from '@cassiopeia/collections'
+import { sortedSetRanges as ranges } from '@cassiopeia/collections'
 
 const MEMBER = argument('member')
 const SCORE = argument('score', 'double')

@@ -13,9 +13,9 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec } from '../../command'
-import type { Change } from '../../data-types/change'
-import { UNKNOWN } from '../../data-types/group-progress'
-import type { StreamValue } from '../../data-types/stored-stream'
+import type { Change } from '@cassiopeia/collections'
+import { UNKNOWN } from '@cassiopeia/collections'
+import type { StreamValue } from '@cassiopeia/collections'
 import {
   type Claim,
   consumersByName,
@@ -23,12 +23,12 @@ import {
   findGroup,
   idleMs,
   type StreamGroup,
-} from '../../data-types/stream-groups'
-import { formatId, ID_MIN, type StreamId } from '../../data-types/stream-id'
-import type { StreamEntry } from '../../data-types/stream-port'
+} from '@cassiopeia/collections'
+import { formatId, ID_MIN, type StreamId } from '@cassiopeia/collections'
+import type { StreamEntry } from '@cassiopeia/collections'
 import type { KeyPlan } from '../../key-command'
-import { parseInteger } from '../../protocol/integers'
-import { ownRefusal, refusal, shown, syntaxError, wrongUse } from '../../protocol/refusals'
+import { parseInteger } from '@cassiopeia/protocol'
+import { ownRefusal, refusal, shown, syntaxError, wrongUse } from '@cassiopeia/protocol'
 import { NO_ARRAY, OK, type Reply, ReplyError } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { changingStream, readingStream, streamCommand } from './stream-operations'

@@ -4,10 +4,10 @@ import {
   type KeyOperation,
 } from '../../../../services/keys/key-operation'
 import type { CommandSpec } from '../../command'
-import type { Change } from '../../data-types/change'
-import { DataType } from '../../data-types/items'
-import { LargeStream } from '../../data-types/large/stream'
-import type { StreamValue } from '../../data-types/stored-stream'
+import type { Change } from '@cassiopeia/collections'
+import { DataType } from '@cassiopeia/protocol'
+import { LargeStream } from '@cassiopeia/collections'
+import type { StreamValue } from '@cassiopeia/collections'
 import {
   changing,
   dataOf,

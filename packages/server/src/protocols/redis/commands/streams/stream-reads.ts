@@ -16,17 +16,17 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec } from '../../command'
-import type { Change } from '../../data-types/change'
-import { type StreamValue, streamIn } from '../../data-types/stored-stream'
-import * as stream from '../../data-types/stream'
-import { type DeliveredEntry, findGroup } from '../../data-types/stream-groups'
-import { after, compareIds, formatId, ID_MAX, type StreamId } from '../../data-types/stream-id'
+import type { Change } from '@cassiopeia/collections'
+import { type StreamValue, streamIn } from '@cassiopeia/collections'
+import { smallStream as stream } from '@cassiopeia/collections'
+import { type DeliveredEntry, findGroup } from '@cassiopeia/collections'
+import { after, compareIds, formatId, ID_MAX, type StreamId } from '@cassiopeia/collections'
 import { changeKey, type Forwarder, forwarderFor } from '../../forwarding'
 import { forEach, ReplySizeLimit } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import type { MultiKeyOperation } from '../../multi-key-command'
 import { isLong } from '../../protocol/long-reply'
-import { refusal, syntaxError } from '../../protocol/refusals'
+import { refusal, syntaxError } from '@cassiopeia/protocol'
 import {
   Encoded,
   isNoArray,

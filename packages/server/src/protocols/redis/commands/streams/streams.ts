@@ -20,12 +20,12 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec } from '../../command'
-import { streamIn } from '../../data-types/stored-stream'
-import * as stream from '../../data-types/stream'
-import { compareIds, formatId, ID_MIN, type StreamId } from '../../data-types/stream-id'
+import { streamIn } from '@cassiopeia/collections'
+import { smallStream as stream } from '@cassiopeia/collections'
+import { compareIds, formatId, ID_MIN, type StreamId } from '@cassiopeia/collections'
 import type { KeyPlan } from '../../key-command'
-import { parseInteger } from '../../protocol/integers'
-import { refusal, syntaxError, wrongCount } from '../../protocol/refusals'
+import { parseInteger } from '@cassiopeia/protocol'
+import { refusal, syntaxError, wrongCount } from '@cassiopeia/protocol'
 import { NO_ARRAY, OK, type Reply } from '../../protocol/reply'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
 

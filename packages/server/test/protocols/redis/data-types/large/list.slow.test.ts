@@ -5,20 +5,12 @@ import { byTier } from '../../../../../../../test/tiers'
 import type { Caller } from '../../../../../src/protocols/redis/command'
 import { COMMANDS } from '../../../../../src/protocols/redis/commands'
 import { parsePopRequest } from '../../../../../src/protocols/redis/commands/blocking/pop-operations'
-import { DataType, Items } from '../../../../../src/protocols/redis/data-types/items'
-import {
-  allOf,
-  ElementKind,
-} from '../../../../../src/protocols/redis/data-types/large/element-names'
-import {
-  decodeNode,
-  decodeSummary,
-  elementName,
-  nodeName,
-  type Part,
-} from '../../../../../src/protocols/redis/data-types/large/list-encoding'
-import { LIST_FORM } from '../../../../../src/protocols/redis/data-types/large/list-form'
-import { ROOT_PARTS_MAX } from '../../../../../src/protocols/redis/data-types/large/list-tree'
+import { DataType } from '@cassiopeia/protocol'
+import { Items } from '../../../../../../collections/src/items'
+import { allOf, ElementKind } from '../../../../../../collections/src/large/element-names'
+import { decodeNode, decodeSummary, elementName, nodeName, type Part } from '../../../../../../collections/src/large/list-encoding'
+import { LIST_FORM } from '../../../../../../collections/src/large/list-form'
+import { ROOT_PARTS_MAX } from '../../../../../../collections/src/large/list-tree'
 import { largeOf, nextOf } from '../../../../../src/protocols/redis/key-command'
 import { operationOf } from '../../../../../src/protocols/redis/multi-key-command'
 import {

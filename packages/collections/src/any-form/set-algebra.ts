@@ -1,0 +1,212 @@
+import { KeySet } from '@cassiopeia/protocol'
+import {
+  type Collection,
+  inconsistent,
+  PAGE_ELEMENTS_MAX,
+  type ScanInput,
+  type Steps,
+} from '../large/collection'
+import type { CollectionPage, PageLimits } from '../large/collection-form'
+import type { RespReply as Reply } from '@cassiopeia/protocol'
+import { StringsReply } from '../large/strings-reply'
+import { ItemCollector } from '../item-collector'
+import { DataType } from '@cassiopeia/protocol'
+import { Items } from '../items'
+import { MemberTable, memberOf, NOTHING, sortKeyAfter } from '../large/member-table'
+import { ReadLimit } from '../large/read-limit'
+import { compareTexts, pause, runSteps, sortInSteps } from '../large/steps'
+
+/**
+ * Union, intersection and difference of sets in any form. An intersection reads its smallest set,
+ * and a difference its first one; both only look these members up in the other sets.
+ */
+export type Combination = 'sinter' | 'sunion' | 'sdiff'
+
+/** A small set's value, a large set, or undefined for a key without a value. */
+export type SetSource = Buffer | Collection | undefined
+
+/** Says where the next part of a result begins. It is valid as long as the sets do not change. */
+export interface PartCursor {
+  /** The index among the sets that are read, and how many of its members were read before. */
+  readonly set: number
+  readonly count: number
+  /** The sort key at which a large set continues. */
+  readonly from: Buffer
+}
+
+const FIRST_PART: PartCursor = Object.freeze({ set: 0, count: 0, from: NOTHING })
+
+interface Part {
+  /** May be empty. Those of a union may also be in other parts. */
+  readonly members: readonly Buffer[]
+  readonly next: PartCursor | undefined
+}
+
+const PAGE_PARTS_MAX = 32
+
+type AnySet = Items | MemberTable
+
+export class CombinedSets {
+  /** One of the large sets. */
+  readonly large: Collection | undefined
+  /** The sets whose members may be in the result, and those in which they are looked up. */
+  private readonly read: readonly AnySet[]
+  private readonly filters: readonly AnySet[]
+
+  /** @throws ReplyError WRONGTYPE. */
+  constructor(
+    private readonly how: Combination,
+    private readonly sources: readonly SetSource[],
+  ) {
+    this.large = sources.find(isLarge)
+    const sets = sources.map((source) =>
+      isLarge(source) ? new MemberTable(source) : new Items(DataType.set, source),
+    )
+    if (how === 'sinter') sets.sort((a, b) => a.count - b.count)
+    this.filters = how === 'sunion' ? [] : sets.splice(1)
+    this.read = sets
+  }
+
+  /** Whether the sets are so large that a transaction on all members would delay other clients. */
+  isLong(page: PageLimits): boolean {
+    let [count, bytes] = [0, 0]
+    for (const set of this.read) {
+      count += set.count
+      bytes += set instanceof Items ? set.bytes.length : set.collection.bytes
+    }
+    return this.large !== undefined && (count > 2 * page.count || bytes > 2 * page.bytes)
+  }
+
+  /** @throws CassioError beyond the `ReadLimit`. */
+  members(alternative: string): Reply {
+    return this.run(['members'], () => this.list(alternative))
+  }
+
+  /** @returns the result as a small set; undefined if it is empty. @throws as `members`. */
+  value(alternative: string): Buffer | undefined {
+    return this.run(['value'], () => this.build(alternative))
+  }
+
+  /** Counts an intersection or a difference. @param limit May be infinite. */
+  count(limit: number): number {
+    return this.run(['count', limit], () => this.countUpTo(limit))
+  }
+
+  /** Returns a page of the result. The pages of a union may have members in common. */
+  page(given: PartCursor | undefined, limits: PageLimits): CollectionPage<PartCursor> {
+    const cursor = given ?? FIRST_PART
+    return this.run(['page', cursor.set, cursor.count], () => this.pageAt(cursor, limits))
+  }
+
+  private run<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result {
+    return runSteps(this.large, [this.how, ...inputs, ...this.sources], steps)
+  }
+
+  private *collect(alternative: string, add: (member: Buffer) => void): Steps<void> {
+    const limit = this.large && new ReadLimit(alternative, this.read.length)
+    if (this.how === 'sunion') for (const set of this.read) checkFits(set, alternative)
+    const seen = this.read.length > 1 ? new KeySet() : undefined
+    for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined; ) {
+      const part: Part = yield* this.partAt(cursor)
+      for (const member of part.members) {
+        if (seen !== undefined && seen.size === seen.add(member.toString('latin1')).size) continue
+        limit?.take(member.length)
+        // A view would keep a whole page, of which few members may be in the result.
+        add(limit === undefined ? member : Buffer.from(member))
+      }
+      cursor = part.next
+    }
+  }
+
+  private *list(alternative: string): Steps<Reply> {
+    const reply = new StringsReply('set')
+    yield* this.collect(alternative, (member) => reply.add(member))
+    return reply.finish()
+  }
+
+  private *build(alternative: string): Steps<Buffer | undefined> {
+    const members: string[] = []
+    yield* this.collect(alternative, (member) => members.push(member.toString('latin1')))
+    return yield* this.toValue(members)
+  }
+
+  /** Gathers several parts if few of their members are in the result. */
+  private *pageAt(first: PartCursor, limits: PageLimits): Steps<CollectionPage<PartCursor>> {
+    const members = new KeySet()
+    let next: PartCursor | undefined = first
+    for (let [parts, bytes] = [0, 0]; next !== undefined && parts < PAGE_PARTS_MAX; parts += 1) {
+      if (members.size >= limits.count || bytes >= limits.bytes) break
+      const part: Part = yield* this.partAt(next, limits.count)
+      for (const member of part.members) {
+        members.add(member.toString('latin1'))
+        bytes += member.length
+      }
+      next = part.next
+    }
+    return { value: yield* this.toValue([...members]), next }
+  }
+
+  /** @param members In latin1, without duplicates. */
+  private *toValue(members: readonly string[]): Steps<Buffer | undefined> {
+    if (members.length === 0) return undefined
+    const { large } = this
+    const items = new ItemCollector()
+    for (const member of yield* sortInSteps(large, members, compareTexts)) {
+      items.add(Buffer.from(member, 'latin1'))
+      if (large !== undefined && items.count % PAGE_ELEMENTS_MAX === 0) yield* pause(large)
+    }
+    return items.toValue(DataType.set)
+  }
+
+  private *countUpTo(limit: number): Steps<number> {
+    let count = 0
+    for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined && count < limit; ) {
+      const part: Part = yield* this.partAt(cursor)
+      count += part.members.length
+      cursor = part.next
+    }
+    return Math.min(count, limit)
+  }
+
+  private *partAt(cursor: PartCursor, countMax = PAGE_ELEMENTS_MAX): Steps<Part> {
+    const set = this.read[cursor.set]!
+    let { count, from } = cursor
+    let members: readonly Buffer[]
+    if (set instanceof Items) {
+      if (this.large !== undefined && count > 0) yield* pause(this.large)
+      members = set.slice(count, Math.min(set.count, count + countMax))
+    } else {
+      const page = yield* set.page(from, Math.min(set.count - count, countMax))
+      if (page.length === 0) throw inconsistent()
+      from = sortKeyAfter(page.at(-1)!)
+      members = page.map(memberOf)
+    }
+    count += members.length
+    for (const other of this.filters) {
+      if (members.length > 0) members = yield* filter(members, other, this.how === 'sinter')
+    }
+    if (count < set.count) return { members, next: { set: cursor.set, count, from } }
+    const isLast = cursor.set === this.read.length - 1
+    return { members, next: isLast ? undefined : { ...FIRST_PART, set: cursor.set + 1 } }
+  }
+}
+
+/** Keeps the members that a set contains, or those that it lacks. */
+function* filter(
+  members: readonly Buffer[],
+  set: AnySet,
+  isContained: boolean,
+): Steps<readonly Buffer[]> {
+  if (set instanceof Items) return members.filter((each) => set.find(each) >= 0 === isContained)
+  const found = yield* set.lookUp(members)
+  return members.filter((_, i) => (found[i] !== undefined) === isContained)
+}
+
+/** Refuses a union before anything is read, if one of its sets is too large already. */
+function checkFits(set: AnySet, alternative: string): void {
+  if (set instanceof MemberTable) new ReadLimit(alternative).take(set.collection.bytes, set.count)
+}
+
+function isLarge(source: SetSource): source is Collection {
+  return source !== undefined && !(source instanceof Uint8Array)
+}

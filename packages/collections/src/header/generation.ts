@@ -1,0 +1,85 @@
+import {
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  CellFlag,
+  COLOCATED_REST_AT,
+  colocatedKey,
+  STAMP_BYTES,
+  type StoredValue,
+  ValueKind,
+  writeCell,
+  writeHex,
+  writeLatin1,
+} from '@cassiopeia/protocol'
+import type { ElementChange } from './change-list'
+
+/** The offset of an element's name in its key. */
+export const ELEMENT_NAME_AT: number = COLOCATED_REST_AT + STAMP_BYTES
+
+const NOTHING = Buffer.alloc(0)
+const FIRST_CELL = '\0'
+
+/**
+ * The cells of one large collection, from when it became large until its key is deleted or
+ * overwritten. Their keys are colocated: token, id, and the element's name.
+ *
+ * The **first cell** has the name 0. Its value is the user's key, so that dead generations can be
+ * found and removed. It is created before any other cell is written, and changed only by atomic
+ * operations.
+ */
+export class Generation {
+  private start: Buffer | undefined
+
+  /**
+   * @param id 16 bytes as latin1: when the collection became large, and random bytes.
+   * @param keyspaceId That of the header's key. A header does not store it, and never leaves it.
+   */
+  constructor(
+    readonly token: number,
+    readonly id: string,
+    readonly keyspaceId: number = 0,
+  ) {}
+
+  /** The bytes with which all its keys begin. */
+  get prefix(): Buffer {
+    this.start ??= colocatedKey(this.token, Buffer.from(this.id, 'latin1'), this.keyspaceId)
+    return this.start
+  }
+
+  get firstCellKey(): Buffer {
+    return this.keyOf(FIRST_CELL)
+  }
+
+  /** @param name As latin1. */
+  keyOf(name: string): Buffer {
+    const key = Buffer.allocUnsafe(ELEMENT_NAME_AT + name.length)
+    key.set(this.prefix)
+    writeLatin1(key, ELEMENT_NAME_AT, name)
+    return key
+  }
+
+  /** Returns the plain cell that holds a change, under the change's own stamp. */
+  cellOf({ name, value, stamp }: ElementChange): Buffer {
+    const bytes = value ?? NOTHING
+    const cell = Buffer.allocUnsafe(cellBytesOf(name, bytes))
+    const flags = CellFlag.clientStamp | (value === undefined ? CellFlag.tombstone : 0)
+    writeCell(cell, 0, this.keyOf(name), bytes, flags, ValueKind.bytes)
+    writeHex(cell, CELL_STAMP_AT, stamp)
+    return cell
+  }
+
+  /** Returns the first cell of a generation that no other operation can know yet. */
+  newFirstCell(key: Buffer): Buffer {
+    const stamp = Buffer.from(this.id, 'latin1').toString('hex')
+    return this.cellOf({ name: FIRST_CELL, value: key, stamp })
+  }
+}
+
+/** Returns the value of a first cell whose generation belongs to this key. */
+export function firstCellValue(key: Buffer): StoredValue {
+  return { kind: ValueKind.bytes, bytes: Buffer.from(key), expiryMs: 0 }
+}
+
+export function cellBytesOf(name: string, value: Buffer | undefined): number {
+  return CELL_HEADER_BYTES + ELEMENT_NAME_AT + name.length + (value?.length ?? 0)
+}

@@ -1,0 +1,20 @@
+import { type DataType, StoredItems } from '@cassiopeia/protocol'
+import { ReplyError } from '@cassiopeia/protocol'
+
+export { DataType, itemsFault as fault } from '@cassiopeia/protocol'
+
+/** The items of a value that must have the type that a command expects. */
+export class Items extends StoredItems {
+  /**
+   * @throws ReplyError if the value has another type.
+   * @throws RangeError if the bytes are not a valid value.
+   */
+  constructor(type: DataType, present: Buffer | undefined) {
+    super(type, present)
+    if (this.type !== type) throw wrongType()
+  }
+}
+
+export function wrongType(): ReplyError {
+  return new ReplyError('WRONGTYPE Operation against a key holding the wrong kind of value')
+}

@@ -1,0 +1,48 @@
+import type { Collection, Steps } from './collection'
+
+/**
+ * A part of a collection, encoded as a small collection of the same type (`ValueKind.dataType`).
+ */
+export interface CollectionPage<Cursor = Buffer> {
+  /** Undefined if the page has no items. */
+  readonly value: Buffer | undefined
+  /** The cursor of the next page; undefined after the last one. */
+  readonly next: Cursor | undefined
+}
+
+/** Converts between the two forms of a data type: one value, and a header with elements. */
+export interface CollectionForm {
+  /**
+   * Adds the items of a small collection. Appending all pages of a collection to an empty one, in
+   * order, gives an equal collection. It reads nothing from a target without a summary and a count,
+   * which is new.
+   * @throws RangeError if `small` is invalid; CassioError CASSIO_INVALID if it cannot follow.
+   */
+  append(target: Collection, small: Buffer): void
+  /**
+   * Reads a page. With no cursor and no limits it returns the value that the commands would have
+   * built in the small form. A cursor stays valid when the collection changes: an item that is
+   * there from the first page to the last is returned, unless it was moved.
+   * @param cursor Comes from a client, so it may be any bytes.
+   * @param limits The page ends with the item that reaches one of them.
+   * @throws CassioError CASSIO_INVALID for a cursor that no page has returned.
+   */
+  page(source: Collection, cursor: Buffer | undefined, limits: PageLimits): Steps<CollectionPage>
+  /**
+   * Deletes up to `TIDY_ELEMENTS_MAX` elements that a trim has left behind. Commands see the same
+   * items afterwards. If there are none, it reads and changes nothing.
+   * @returns whether more are left.
+   */
+  tidy?(collection: Collection): boolean
+}
+
+/** One step of `CollectionForm.tidy` deletes this many elements, which takes a few milliseconds. */
+export const TIDY_ELEMENTS_MAX = 256
+
+export interface PageLimits {
+  readonly count: number
+  readonly bytes: number
+}
+
+/** Returns the form of a `DataType`. Undefined if its collections always stay one value. */
+export type CollectionForms = (type: number) => CollectionForm | undefined

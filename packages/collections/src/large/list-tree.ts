@@ -1,0 +1,163 @@
+import type { Collection } from './collection'
+import {
+  bytesOf,
+  countOf,
+  decodeNode,
+  encodeNode,
+  type ListSummary,
+  nodeName,
+  type Part,
+} from './list-encoding'
+
+/** A summary lists at most this many parts of a sequence, since every command decodes it. */
+export const ROOT_PARTS_MAX = 12
+const NODE_PARTS_MAX = 64
+/** Fewer parts are joined with those of a neighbour, if they have one. */
+const NODE_PARTS_MIN = 16
+
+/** A boundary between two elements: the number and the size of all elements to its left. */
+export interface Point {
+  readonly index: number
+  readonly offset: number
+}
+
+/**
+ * Changes sequences of parts, which are B-trees with their root in the summary.
+ *
+ * A command first *opens* the nodes that it needs: their parts replace them in the root. It then
+ * changes only the root. At last `pack` makes the root short again, by writing new nodes from the
+ * lowest height upwards. So splitting, joining and cutting off subtrees need no code of their own.
+ */
+export class ListTree {
+  /** The ids of opened nodes. New nodes use them again, which saves tombstones. */
+  private readonly freeIds: number[] = []
+
+  constructor(
+    private readonly collection: Collection,
+    private readonly ids: Pick<ListSummary, 'lastId'>,
+  ) {}
+
+  /** Replaces the node `parts[at]` by its parts. */
+  openAt(parts: Part[], at: number): void {
+    parts.splice(at, 1, ...this.open(parts[at]!))
+  }
+
+  /** Opens nodes until the first part is a run, and returns it. */
+  first(parts: Part[]): Part | undefined {
+    while (parts.length > 0 && parts[0]!.height > 0) this.openAt(parts, 0)
+    return parts[0]
+  }
+
+  /** Opens nodes until the last part is a run, and returns it. */
+  last(parts: Part[]): Part | undefined {
+    while (parts.length > 0 && parts.at(-1)!.height > 0) this.openAt(parts, parts.length - 1)
+    return parts.at(-1)
+  }
+
+  /**
+   * Cuts a sequence into pieces, one more than there are points. Pieces may be empty.
+   * @param points In ascending order.
+   */
+  split(parts: readonly Part[], points: readonly Point[]): Part[][] {
+    let piece: Part[] = []
+    const pieces = [piece]
+    const pending = parts.toReversed()
+    for (let index = 0, offset = 0; pending.length > 0; ) {
+      const point = points[pieces.length - 1]
+      if (point !== undefined && point.index <= index) {
+        piece = []
+        pieces.push(piece)
+        continue
+      }
+      const part = pending.pop()!
+      if (point === undefined || point.index >= index + part.count) {
+        piece.push(part)
+        index += part.count
+        offset += part.bytes
+      } else if (part.height > 0) pending.push(...this.open(part).reverse())
+      else {
+        const count = point.index - index
+        // An offset that comes from wrong guesses may lie outside the run.
+        const bytes = Math.max(0, Math.min(part.bytes, point.offset - offset))
+        pending.push(
+          runOf(part.start + count, part.count - count, part.bytes - bytes),
+          runOf(part.start, count, bytes),
+        )
+      }
+    }
+    while (pieces.length <= points.length) pieces.push([])
+    return pieces
+  }
+
+  /** Returns the same sequence in at most `ROOT_PARTS_MAX` parts, with a run at each end. */
+  pack(parts: Part[]): Part[] {
+    const [first, last] = [this.first(parts), this.last(parts)]
+    if (parts.length <= ROOT_PARTS_MAX) return parts
+    let middle = parts.slice(1, -1)
+    while (middle.length > ROOT_PARTS_MAX - 2) {
+      const height = middle.reduce((lowest, part) => Math.min(lowest, part.height), Infinity)
+      middle = this.grouped(this.widened(middle, height), height)
+    }
+    return [first!, ...middle, last!]
+  }
+
+  /** Deletes the opened nodes that were not used again. */
+  close(): void {
+    while (this.freeIds.length > 0) this.collection.delete(nodeName(this.freeIds.pop()!))
+  }
+
+  private open(node: Part): Part[] {
+    this.freeIds.push(node.id)
+    return decodeNode(node, this.collection.get(nodeName(node.id)))
+  }
+
+  /** Opens neighbours until each stretch of parts with the lowest height can fill a node. */
+  private widened(parts: readonly Part[], height: number): Part[] {
+    const result: Part[] = []
+    const pending = parts.toReversed()
+    let stretch = 0
+    while (pending.length > 0) {
+      const part = pending.pop()!
+      if (part.height > height && stretch > 0 && stretch < NODE_PARTS_MIN) {
+        pending.push(...this.open(part).reverse())
+      } else {
+        result.push(part)
+        stretch = part.height === height ? stretch + 1 : 0
+      }
+    }
+    // The last stretch has a neighbour only on its left.
+    while (stretch > 0 && stretch < Math.min(NODE_PARTS_MIN, result.length)) {
+      const at = result.length - stretch - 1
+      if (result[at]!.height === height) stretch += 1
+      else this.openAt(result, at)
+    }
+    return result
+  }
+
+  /** Replaces each stretch of parts with the lowest height by nodes of equal size. */
+  private grouped(parts: readonly Part[], height: number): Part[] {
+    const result: Part[] = []
+    for (let from = 0; from < parts.length; ) {
+      let to = from
+      while (parts[to]?.height === height) to += 1
+      if (to === from) result.push(parts[from++]!)
+      for (let nodes = Math.ceil((to - from) / NODE_PARTS_MAX); nodes > 0; nodes -= 1) {
+        const size = Math.ceil((to - from) / nodes)
+        result.push(this.write(parts.slice(from, from + size)))
+        from += size
+      }
+    }
+    return result
+  }
+
+  private write(parts: readonly Part[]): Part {
+    const id = this.freeIds.pop() ?? ++this.ids.lastId
+    this.collection.put(nodeName(id), encodeNode(parts))
+    const { height, start } = parts[0]!
+    return { height: height + 1, start, count: countOf(parts), bytes: bytesOf(parts), id }
+  }
+}
+
+export function runOf(start: number, count: number, bytes: number, id = 0): Part {
+  return { height: 0, start, count, bytes, id }
+}

@@ -1,0 +1,116 @@
+import { KeyMap } from '@cassiopeia/protocol'
+import type { Element, Steps } from './collection'
+import { pick, pickCounted, seededUnit, type Unit } from '../picks'
+import { POSITIONS } from '../scan-items'
+import { type MemberTable, NOTHING, sizeOf, sortKeyAt } from './member-table'
+import { ReadLimit } from './read-limit'
+import { pause } from './steps'
+
+/**
+ * Random members of a large hash or set. A pick reads a window of members from a random position,
+ * and takes some of them. The first member alone would favour those that follow a wide gap; the
+ * gaps before a whole window differ much less. Redis picks from its hash tables in the same way.
+ * Picks from few members, and picks of a large share, read all members and are exact.
+ */
+
+/** A window has at least this many members, and `WINDOW_FACTOR` for each one that is taken. */
+const WINDOW_MIN = 8
+const WINDOW_FACTOR = 4
+/** One command aims at this many windows at most, because each may cost a round trip. */
+const WINDOWS_MAX = 16
+/** A table of at most this many members is read whole. */
+const WHOLE_MAX = 32
+
+/** A step of a scan makes this many picks. */
+const STEP_PICKS = 8_192
+
+const ALTERNATIVE = 'ask for fewer at a time'
+
+/**
+ * @param count If negative, returns exactly `-count` elements, which may repeat.
+ * @param seed Must be the same in each run of a command, so that it reads the same elements.
+ * @throws ReplyError if `-count` exceeds REPEATED_MAX.
+ */
+export function pickElements(table: MemberTable, count: number, seed: number): readonly Element[] {
+  if (count === 0) return []
+  return table.collection.scan(['pick', count, seed], () => {
+    const unit = seededUnit(seed)
+    return count > 0 ? different(table, count, unit) : repeated(table, count, unit)
+  })
+}
+
+/** Picks indexes as the small form does, and then a random element for each different index. */
+function* repeated(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
+  const indexes = pickCounted(table.count, count, unit)
+  const unused = yield* different(table, new Set(indexes).size, unit)
+  const byIndex = new Map<number, Element>()
+  const picked: Element[] = []
+  for (const index of indexes) {
+    if (!byIndex.has(index)) {
+      const at = pick(unused.length, unit)
+      byIndex.set(index, unused[at]!)
+      unused[at] = unused.at(-1)!
+      unused.pop()
+    }
+    if (picked.push(byIndex.get(index)!) % STEP_PICKS === 0) yield* pause(table.collection)
+  }
+  return picked
+}
+
+function* different(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
+  const isSparse = table.count > Math.max(WHOLE_MAX, 2 * WINDOW_FACTOR * count)
+  const found = isSparse ? yield* fromWindows(table, count, unit) : undefined
+  return found ?? (yield* fromAll(table, count, unit))
+}
+
+/** @returns undefined if the windows meet the same members again and again. */
+function* fromWindows(table: MemberTable, count: number, unit: Unit): Steps<Element[] | undefined> {
+  const share = Math.ceil(count / WINDOWS_MAX)
+  const size = Math.max(WINDOW_MIN, WINDOW_FACTOR * share)
+  const limit = new ReadLimit(ALTERNATIVE)
+  const picked = new KeyMap<Element>()
+  for (let windows = 0; windows < 4 * WINDOWS_MAX; windows += 1) {
+    const visit = choosing(size, Math.min(share, count - picked.size), unit, (element) => {
+      limit.take(sizeOf(element))
+      picked.set(element.name.toString('latin1'), element)
+    })
+    const visited = yield* table.visitFrom(sortKeyAt(pick(POSITIONS, unit)), size, visit)
+    // A window continues at the beginning, or the first members would be in fewer windows.
+    const rest = yield* table.visitFrom(NOTHING, size - visited, visit)
+    if (picked.size === count) return [...picked.values()]
+    if (visited + rest < size) break
+  }
+  return undefined
+}
+
+function* fromAll(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
+  const limit = new ReadLimit(ALTERNATIVE)
+  const picked: Element[] = []
+  yield* table.visitAll(
+    choosing(table.count, count, unit, (element) => {
+      limit.take(sizeOf(element))
+      picked.push(element)
+    }),
+  )
+  return picked
+}
+
+/**
+ * Returns a visitor that takes `wanted` of the next `among` elements, each with the same chance.
+ * @see Knuth, The Art of Computer Programming, 3.4.2, Algorithm S
+ */
+function choosing(
+  among: number,
+  wanted: number,
+  unit: Unit,
+  take: (element: Element) => void,
+): (element: Element) => void {
+  let [left, missing] = [among, wanted]
+  return (element) => {
+    if (unit() * left < missing) {
+      missing -= 1
+      take(element)
+    }
+    left -= 1
+  }
+}

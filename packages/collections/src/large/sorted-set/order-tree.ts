@@ -1,0 +1,191 @@
+import { copyBytes, readUint32, readUint48, writeUint32, writeUint48 } from '@cassiopeia/protocol'
+import { inconsistent } from '../collection'
+import { ElementKind } from '../element-names'
+import {
+  applied,
+  compareEntries,
+  decodeEntries,
+  type Entry,
+  encodeEntries,
+  LOWEST,
+  NOTHING,
+  readEntry,
+  sizeOf,
+  storedBytesOf,
+  writeEntry,
+} from './entries'
+
+/**
+ * The order of a large sorted set: a B-tree with counts, whose changes wait in buffers on their way
+ * down (a Bε-tree). Each page is one element, named by a number.
+ *
+ *     summary     root: count, pending changes
+ *     branches    up to 24 subtrees: separator, count, pending changes
+ *     leaves      up to 4 KiB of entries, sorted
+ *
+ * A command appends its changes to those of the root. When a subtree has too many, they all move
+ * into its page. So about thirty commands share the reading and writing of one page on each level.
+ * A reader takes the pending changes along on its way down, and applies them to the leaf.
+ *
+ * A subtree's `count` and `bytes` include its own pending changes, but not those above it. No
+ * stored subtree has the count 0.
+ *
+ * Rejected: one element for each entry, with counts for blocks of them. That writes a count on each
+ * level for each change. Its ranges pass the tombstones of removed members, and bounds in the
+ * summary help only at the ends: one old job would keep the lower bound of a queue in place. And a
+ * name cannot hold a long member, so such members would lose their order.
+ *
+ * @see Brodal and Fagerberg, "Lower bounds for external memory dictionaries", SODA 2003
+ * @see docs/internals/formats/collections.md
+ */
+export interface Subtree {
+  /** The number of its page; 0 for a leaf that has only pending changes. */
+  readonly page: number
+  /** 0 for a leaf. */
+  readonly height: number
+  /** The number of subtrees in its page; 0 for a leaf. */
+  readonly width: number
+  /** Separates it from the subtree before it. It has no meaning for the first one of a page. */
+  readonly low: Entry
+  readonly count: number
+  readonly bytes: number
+  /** Stored entries, in any order. */
+  readonly pending: Buffer
+}
+
+export interface OrderTree {
+  readonly root: Subtree
+  /** The highest number that a page ever had. */
+  readonly lastPage: number
+  /** The first page of the subtrees that trims have cut off; 0 if there are none. */
+  readonly trimmed: number
+}
+
+/** A subtree, and the changes from the levels above that belong to it. */
+export interface Part {
+  readonly subtree: Subtree
+  readonly changes: Entry[]
+  /** Includes `changes`, like `bytes`. */
+  count: number
+  bytes: number
+}
+
+export const EMPTY_LEAF: Subtree = Object.freeze({
+  page: 0,
+  height: 0,
+  width: 0,
+  low: LOWEST,
+  count: 0,
+  bytes: 0,
+  pending: NOTHING,
+})
+
+const Field = Object.freeze({ page: 0, height: 6, width: 7, count: 8, bytes: 14, pending: 20 })
+const FIXED_BYTES = 24
+
+export function pageName(page: number): Buffer {
+  const name = Buffer.allocUnsafe(7)
+  name[0] = ElementKind.order
+  writeUint48(name, 1, page)
+  return name
+}
+
+export function encodeBranch(subtrees: readonly Subtree[]): Buffer {
+  const lowOf = (index: number) => (index === 0 ? LOWEST : subtrees[index]!.low)
+  const size = subtrees.reduce(
+    (sum, { pending }, i) => sum + FIXED_BYTES + storedBytesOf(lowOf(i)) + pending.length,
+    0,
+  )
+  const page = Buffer.allocUnsafe(size)
+  let at = 0
+  subtrees.forEach((subtree, i) => {
+    const { pending } = subtree
+    writeUint48(page, at + Field.page, subtree.page)
+    page[at + Field.height] = subtree.height
+    page[at + Field.width] = subtree.width
+    writeUint48(page, at + Field.count, subtree.count)
+    writeUint48(page, at + Field.bytes, subtree.bytes)
+    writeUint32(page, at + Field.pending, pending.length)
+    at = writeEntry(page, at + FIXED_BYTES, lowOf(i))
+    copyBytes(pending, 0, pending.length, page, at)
+    at += pending.length
+  })
+  return page
+}
+
+/** @param firstLow The separator of the page itself. */
+export function decodeBranch(page: Buffer | undefined, firstLow: Entry): Subtree[] {
+  if (page === undefined || page.length === 0) throw inconsistent()
+  const subtrees: Subtree[] = []
+  for (let at = 0; at < page.length; ) {
+    const low = readEntry(page, at + FIXED_BYTES)
+    const end = low.to + readUint32(page, at + Field.pending)
+    subtrees.push({
+      page: readUint48(page, at + Field.page),
+      height: page[at + Field.height]!,
+      width: page[at + Field.width]!,
+      low: at === 0 ? firstLow : low,
+      count: readUint48(page, at + Field.count),
+      bytes: readUint48(page, at + Field.bytes),
+      pending: end === low.to ? NOTHING : page.subarray(low.to, end),
+    })
+    at = end
+  }
+  return subtrees
+}
+
+export function partOf(subtree: Subtree, changes: readonly Entry[] = []): Part {
+  const part: Part = { subtree, changes: [], count: subtree.count, bytes: subtree.bytes }
+  for (const change of changes) addChange(part, change)
+  return part
+}
+
+function addChange(part: Part, change: Entry): void {
+  part.changes.push(change)
+  part.count += change.sign
+  part.bytes += change.sign * sizeOf(change)
+}
+
+/** Returns the subtree with the part's changes among its pending ones. */
+export function withPending({ subtree, changes, count, bytes }: Part): Subtree {
+  if (changes.length === 0) return subtree
+  const { page, height, width, low } = subtree
+  const pending = encodeEntries(changes, subtree.pending)
+  return { page, height, width, low, count, bytes, pending }
+}
+
+/** Returns the parts of a branch, each with its share of the changes. */
+export function partsIn(branch: Part, page: Buffer | undefined): Part[] {
+  const { low, height, pending } = branch.subtree
+  const parts = decodeBranch(page, low).map((subtree) => partOf(subtree))
+  for (const changes of [decodeEntries(pending), branch.changes]) {
+    for (const change of changes) addChange(parts[indexFor(parts, change)]!, change)
+  }
+  let count = 0
+  for (const part of parts) {
+    if (part.count < 0 || part.subtree.height !== height - 1) throw inconsistent()
+    count += part.count
+  }
+  if (count !== branch.count) throw inconsistent()
+  return parts
+}
+
+/** Returns the index of the part to which an entry belongs. */
+function indexFor(parts: readonly Part[], entry: Entry): number {
+  let low = 0
+  for (let high = parts.length - 1; low < high; ) {
+    const middle = (low + high + 1) >>> 1
+    if (compareEntries(parts[middle]!.subtree.low, entry) <= 0) low = middle
+    else high = middle - 1
+  }
+  return low
+}
+
+/** Returns the entries of a leaf, sorted, after all changes. */
+export function entriesIn(leaf: Part, page: Buffer | undefined): Entry[] {
+  if (page === undefined && leaf.subtree.page !== 0) throw inconsistent()
+  const changes = decodeEntries(leaf.subtree.pending).concat(leaf.changes)
+  const entries = applied(decodeEntries(page ?? NOTHING), changes)
+  if (entries.length !== leaf.count) throw inconsistent()
+  return entries
+}

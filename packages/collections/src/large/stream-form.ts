@@ -1,0 +1,260 @@
+import { CassioError, GROUPS_VERSION, ITEMS_VERSION } from '@cassiopeia/protocol'
+import {
+  type Collection,
+  nameAfter,
+  pageOf,
+  type Steps,
+} from './collection'
+import type {
+  CollectionForm,
+  CollectionPage,
+  PageLimits,
+} from './collection-form'
+import { change } from '../change'
+import { ConsumerGroup } from '../consumer-group'
+import { DataType } from '@cassiopeia/protocol'
+import { fault, Items } from '../items'
+import { type Pending, RECORD_BYTES, readPending } from '../pending-entries'
+import { fieldsIn, headItem, StoredStream } from '../stored-stream'
+import {
+  after,
+  compareIds,
+  ID_BYTES,
+  ID_MAX,
+  ID_MIN,
+  idBytes,
+  readIdAt,
+  type StreamId,
+} from '../stream-id'
+import type { Consumer } from '../stream-port'
+import { allOf, ElementKind, WHOLE_NAME_BYTES_MAX } from './element-names'
+import { LargeStream } from './stream'
+import { idIn } from './stream-entries'
+import { groupElementName, LargeGroup } from './stream-group'
+
+/**
+ * Pages have the entries first, then group after group: its consumers, then its pending entries.
+ * Each page is a whole small stream. It has the head, and a group that goes on from the page before
+ * appears again, with the consumers that its pending entries on this page refer to.
+ */
+export const STREAM_FORM: CollectionForm = {
+  append,
+  page: (source, cursor, limits) => new Pager(source, limits).page(cursor),
+  tidy: (collection) => new LargeStream(collection).tidy(),
+}
+
+/**
+ * A cursor is a stage and a position of 16 bytes: the next id, or the number of the next consumer.
+ * Within a group, the name of its element follows.
+ */
+const Stage = Object.freeze({ entries: 0, consumers: 1, pending: 2 })
+const GROUP_AT = 1 + ID_BYTES
+/** The size of a group's or a consumer's fields besides its name, roughly. */
+const FIXED_BYTES = 32
+const CONSUMER_MAX = 2n ** 32n
+const CURSOR_BYTES_MAX = 2 * WHOLE_NAME_BYTES_MAX
+/** A page reads the elements of this many groups at a time. */
+const GROUPS_AT_ONCE = 64
+const NO_GROUP = Buffer.alloc(0)
+
+interface Cursor {
+  readonly stage: number
+  readonly position: StreamId
+  readonly group: Buffer
+}
+
+function append(target: Collection, small: Buffer): void {
+  const source = new StoredStream(small)
+  const stream = new LargeStream(target)
+  const hadGroups = stream.head.groups > 0
+  let { topId } = stream
+  for (let index = 1; index < source.end; index += 1) {
+    const item = source.at(index)
+    const id = readIdAt(item, 0)
+    // This only checks the fields.
+    fieldsIn(item, ID_BYTES)
+    if (compareIds(id, topId) <= 0) {
+      if (index > 1) throw fault('entries are not in order')
+      throw new CassioError('CASSIO_INVALID', 'the entries do not follow those of the page before')
+    }
+    stream.push(id, item.subarray(ID_BYTES))
+    topId = id
+  }
+  const isCounted = source.isCounted || stream.isCounted
+  const head = source.isCounted || !isCounted ? source.head : stream.head
+  const lastId = [source.head.lastId, topId].sort(compareIds)[1]!
+  stream.setHead({ ...head, lastId, groups: stream.head.groups }, isCounted)
+  const groups = source.groups()
+  const known = groups.map(({ name }) => (hadGroups ? stream.group(name) : undefined))
+  for (const [i, group] of groups.entries()) {
+    if (i > 0 && groups[i - 1]!.name.compare(group.name) >= 0)
+      throw fault('groups are not in order')
+    const large = known[i] ?? stream.newGroup(group.name)
+    appendGroup(large, group)
+    stream.saveGroup(large)
+  }
+  stream.save()
+}
+
+function appendGroup(target: LargeGroup, source: ConsumerGroup): void {
+  target.lastId = source.lastId
+  target.entriesRead = source.entriesRead
+  target.loadConsumers(source.consumers.map(({ name }) => name))
+  const numbers = source.consumers.map(({ name, seenMs }) => target.see(name, seenMs))
+  const pending = source.pendingIn({ from: ID_MIN, count: source.pendingCount })
+  if (pending.some(({ id }, i) => i > 0 && compareIds(pending[i - 1]!.id, id) >= 0)) {
+    throw fault('pending entries are not in order')
+  }
+  target.putPending(pending.map((each) => ({ ...each, owner: numbers[each.owner]! })))
+}
+
+/** Collects one page. */
+class Pager {
+  private readonly stream: LargeStream
+  private readonly entries: Buffer[] = []
+  private readonly groups: ConsumerGroup[] = []
+  private count = 0
+  private bytes = 0
+
+  constructor(
+    private readonly source: Collection,
+    private readonly limits: PageLimits,
+  ) {
+    this.stream = new LargeStream(source)
+  }
+
+  *page(cursor: Buffer | undefined): Steps<CollectionPage> {
+    const from = cursor === undefined ? startOf(Stage.entries, NO_GROUP) : decodeCursor(cursor)
+    let next = from.stage === Stage.entries ? yield* this.addEntries(from.position) : undefined
+    next ??= yield* this.addGroups(from)
+    const { head, isCounted } = this.stream
+    const groups = this.groups.sort((a, b) => Buffer.compare(a.name, b.name))
+    const first = headItem({ ...head, groups: groups.length }, isCounted)
+    const added = [first, ...this.entries, ...groups.map((group) => group.encode())]
+    const version = isCounted ? GROUPS_VERSION : ITEMS_VERSION
+    const empty = new Items(DataType.stream, undefined)
+    const value = change(empty, [{ at: 0, removed: 0, added }], null, version).next!
+    return { value, next: next && encodeCursor(next) }
+  }
+
+  private get isFull(): boolean {
+    return this.count > 0 && (this.count >= this.limits.count || this.bytes >= this.limits.bytes)
+  }
+
+  private take(bytes: number): void {
+    this.count += 1
+    this.bytes += bytes
+  }
+
+  /** @returns where the next page begins; undefined if there are no more entries. */
+  private *addEntries(from: StreamId): Steps<Cursor | undefined> {
+    const { entries, topId } = this.stream
+    const options = { count: Math.max(1, this.limits.count), bytesMax: this.limits.bytes }
+    let last = topId
+    yield* entries.visit(entries.nameOf(from), entries.nameOf(ID_MAX), options, (entry) => {
+      last = idIn(entry.name)
+      const item = Buffer.concat([entry.name.subarray(-ID_BYTES), entry.value])
+      this.entries.push(item)
+      this.take(item.length)
+      return !this.isFull
+    })
+    if (compareIds(last, topId) >= 0) return undefined
+    return { stage: Stage.entries, position: after(last), group: NO_GROUP }
+  }
+
+  private *addGroups(from: Cursor): Steps<Cursor | undefined> {
+    if (this.stream.head.groups === 0) return undefined
+    const all = allOf(ElementKind.group)
+    let lower = from.stage === Stage.entries ? all.lower : from.group
+    for (;;) {
+      const limit = Math.max(1, Math.min(GROUPS_AT_ONCE, this.limits.count - this.count))
+      const elements = yield* pageOf(this.source, { lower, upper: all.upper, limit })
+      if (elements.length === 0) return undefined
+      for (const { name, value } of elements) {
+        const start = name.equals(from.group) ? from : startOf(Stage.consumers, name)
+        if (this.isFull) return start
+        const next = yield* this.addGroup(new LargeGroup(this.source, value), start)
+        if (next !== undefined) return next
+        lower = nameAfter(name)
+      }
+    }
+  }
+
+  /** Adds at least one consumer or pending entry, if there is one. */
+  private *addGroup(group: LargeGroup, from: Cursor): Steps<Cursor | undefined> {
+    const consumers = new Map<number, Consumer>()
+    const pending: Pending[] = []
+    let next: Cursor | undefined
+    const isFull = () => consumers.size + pending.length > 0 && this.isFull
+    const name = groupElementName(group.name)
+    this.take(FIXED_BYTES + group.name.length)
+    if (from.stage === Stage.consumers) {
+      yield* group.visitConsumers(Number(from.position.sequence), (number, value) => {
+        if (isFull()) {
+          const position = { ms: 0n, sequence: BigInt(number) }
+          next = { stage: Stage.consumers, position, group: name }
+          return false
+        }
+        const consumer = group.decode(number, value)
+        consumers.set(number, consumer)
+        this.take(FIXED_BYTES + consumer.name.length)
+        return true
+      })
+    }
+    if (next === undefined) {
+      const first = from.stage === Stage.pending ? from.position : ID_MIN
+      yield* group.visitPending(first, (records, at) => {
+        const found = readPending(records, at)
+        if (isFull()) next = { stage: Stage.pending, position: found.id, group: name }
+        else {
+          pending.push(found)
+          this.take(RECORD_BYTES)
+        }
+        return next === undefined
+      })
+    }
+    const missing = new Set(
+      pending.map(({ owner }) => owner).filter((each) => !consumers.has(each)),
+    )
+    for (const [number, owner] of yield* group.consumersOf([...missing]))
+      consumers.set(number, owner)
+    this.groups.push(smallGroup(group, consumers, pending))
+    return next
+  }
+}
+
+/** @param consumers By their numbers in the large form. */
+function smallGroup(
+  { name, lastId, entriesRead }: LargeGroup,
+  consumers: ReadonlyMap<number, Consumer>,
+  pending: readonly Pending[],
+): ConsumerGroup {
+  const group = new ConsumerGroup(name, lastId, entriesRead, [...consumers.values()])
+  const indexes = new Map([...consumers.keys()].map((number, index) => [number, index]))
+  group.putPending(pending.map((each) => ({ ...each, owner: indexes.get(each.owner)! })))
+  return group
+}
+
+function startOf(stage: number, group: Buffer): Cursor {
+  return { stage, position: ID_MIN, group }
+}
+
+function encodeCursor({ stage, position, group }: Cursor): Buffer {
+  return Buffer.concat([Buffer.of(stage), idBytes(position), group])
+}
+
+function decodeCursor(bytes: Buffer): Cursor {
+  if (bytes.length >= GROUP_AT && bytes.length <= CURSOR_BYTES_MAX) {
+    const cursor = {
+      stage: bytes[0]!,
+      position: readIdAt(bytes, 1),
+      group: bytes.subarray(GROUP_AT),
+    }
+    const { stage, position, group } = cursor
+    const isInGroup = group[0] === ElementKind.group
+    if (stage === Stage.entries && group.length === 0) return cursor
+    if (stage === Stage.pending && isInGroup) return cursor
+    if (stage === Stage.consumers && isInGroup && position.sequence < CONSUMER_MAX) return cursor
+  }
+  throw new CassioError('CASSIO_INVALID', 'the cursor is not one that a page has returned')
+}

@@ -1,0 +1,277 @@
+import { readUint32, readUint48, writeUint32, writeUint48 } from '@cassiopeia/protocol'
+import {
+  type Collection,
+  forEachElement,
+  inconsistent,
+  PAGE_ELEMENTS_MAX,
+  type Steps,
+  valuesOf,
+} from './collection'
+import { fieldsBytes, fieldsIn, headIn, headItem, withFields } from '../stored-stream'
+import { compareIds, ID_BYTES, ID_MIN, type StreamId } from '../stream-id'
+import type { EntryRange, Stream, StreamEdit, StreamEntry, StreamHead } from '../stream-port'
+import { allOf, ElementKind } from './element-names'
+import { ReadLimit } from './read-limit'
+import { numberedName } from './record-tree'
+import { entryBytes, idIn, StreamEntries } from './stream-entries'
+import { groupElementName, LargeGroup, REPLY_ITEMS, sweepGroup } from './stream-group'
+import { StreamSummary } from './stream-summary'
+
+/** The summary names idle groups with at most this many bytes, since every change writes it. */
+const IDLE_NAMES_BYTES_MAX = 512
+/** Entries that are read by id are read in batches of about this size. */
+const BATCH_BYTES = 1024 * 1024
+const SWEEP_PREFIX = Buffer.of(ElementKind.sweep)
+const SweepField = Object.freeze({ group: 0, end: 4, name: 10 })
+const NOTHING = Buffer.alloc(0)
+
+/**
+ * A stream in the large form. `stream-entries.ts` has its entries, `stream-group.ts` its groups,
+ * and `stream-form.ts` converts it from and to pages.
+ *
+ * A removed group or consumer that leaves more than one step deletes gets a **sweep**: an element
+ * in a queue, which `tidy` works off.
+ */
+export class LargeStream implements Stream {
+  readonly summary: StreamSummary
+  readonly entries: StreamEntries
+
+  constructor(private readonly collection: Collection) {
+    this.summary = new StreamSummary(collection.summary)
+    this.entries = new StreamEntries(collection, this.summary)
+  }
+
+  get length(): number {
+    return this.collection.count
+  }
+
+  get isCounted(): boolean {
+    return this.summary.isCounted
+  }
+
+  get head(): StreamHead {
+    return headIn(this.summary.head, this.isCounted, this.length)
+  }
+
+  get firstId(): StreamId {
+    return this.length === 0 ? ID_MIN : idIn(this.summary.first)
+  }
+
+  get topId(): StreamId {
+    return this.length === 0 ? ID_MIN : idIn(this.summary.top)
+  }
+
+  range<Item>(range: EntryRange, convert: (entry: StreamEntry) => Item): readonly Item[] {
+    const [lower, upper] = [this.entries.nameOf(range.from), this.entries.nameOf(range.to)]
+    const inputs = ['stream range', convert.name, lower, upper, range.count, range.isReverse]
+    return this.collection.scan(inputs, () => this.collect(lower, upper, range, convert))
+  }
+
+  entriesOf(ids: readonly StreamId[]): readonly (StreamEntry | undefined)[] {
+    if (ids.length === 0) return []
+    const names = ids.map((id) => this.entries.nameOf(id))
+    return this.collection.scan(['stream entries', Buffer.concat(names)], () => this.find(names))
+  }
+
+  countBelow(id: StreamId): number {
+    return this.entries.countBelow(this.entries.nameOf(id))
+  }
+
+  /** A large stream has no size limit. */
+  countToFit(_bytesMax: number, trimmed: number): number {
+    return trimmed
+  }
+
+  edit({ head, isCounted = this.isCounted, trimmed = 0, deleted, added }: StreamEdit): undefined {
+    const { entries, summary } = this
+    let mayTidy = trimmed > 0
+    if (trimmed > 0) entries.trim(trimmed)
+    if (deleted !== undefined) {
+      const bytesOf = ({ fields }: StreamEntry) => ID_BYTES + fieldsBytes(fields)
+      entries.delete(
+        deleted.map((each) => ({ name: entries.nameOf(each.id), bytes: bytesOf(each) })),
+      )
+    }
+    if (added !== undefined) mayTidy = this.push(added.id, withFields(0, added.fields)) || mayTidy
+    if (head !== undefined) {
+      // The ids of trimmed entries may now be used again, while their cells still exist.
+      if (this.length === 0 && compareIds(head.lastId, this.head.lastId) < 0) summary.epoch += 1
+      this.setHead(head, isCounted)
+    }
+    if (mayTidy && entries.isUntidy) entries.tidy()
+    this.save()
+  }
+
+  group(name: Buffer): LargeGroup | undefined {
+    const value = this.isCounted ? this.collection.get(groupElementName(name)) : undefined
+    return value && new LargeGroup(this.collection, value)
+  }
+
+  groups(): LargeGroup[] {
+    if (this.head.groups === 0) return []
+    return this.collection
+      .scan(['groups'], () => this.collectGroups())
+      .map((value) => new LargeGroup(this.collection, value))
+      .sort((a, b) => Buffer.compare(a.name, b.name))
+  }
+
+  isKnownIdle(name: Buffer): boolean {
+    return this.summary.idleGroups.some((each) => each.equals(name))
+  }
+
+  addGroup(name: Buffer, lastId: StreamId, entriesRead: bigint): undefined {
+    const group = this.newGroup(name)
+    group.lastId = lastId
+    group.entriesRead = entriesRead
+    this.saveGroup(group)
+  }
+
+  /** Counts a new group. It must be saved. */
+  newGroup(name: Buffer): LargeGroup {
+    const { head } = this
+    this.setHead({ ...head, groups: head.groups + 1 }, true)
+    return LargeGroup.create(this.collection, name, this.summary.nextGroup++)
+  }
+
+  saveGroup(group: LargeGroup): undefined {
+    if (group.hasDead) group.sweep()
+    if (group.needsSweep) this.addSweep(group.number, 0, group.name)
+    group.save()
+    this.setIdle(group.name, compareIds(group.lastId, this.topId) >= 0)
+    this.save()
+  }
+
+  removeGroup({ name, number, numbersEnd }: LargeGroup): undefined {
+    const { head, collection } = this
+    collection.delete(groupElementName(name))
+    const end = sweepGroup(collection, number, numbersEnd)
+    if (end > 0) this.addSweep(number, end, NOTHING)
+    this.setHead({ ...head, groups: head.groups - 1 }, true)
+    this.setIdle(name, false)
+    this.save()
+  }
+
+  /** See `CollectionForm.tidy`. */
+  tidy(): boolean {
+    const { summary } = this
+    const isLeft = () => summary.trimmedCount > 0 || summary.sweepFrom < summary.sweepTo
+    if (!isLeft()) return false
+    if (summary.trimmedCount > 0) this.entries.tidy()
+    else this.sweep()
+    this.save()
+    return isLeft()
+  }
+
+  /**
+   * Adds an entry, without changing the head.
+   * @param value Its encoded fields.
+   * @returns whether it has begun a block.
+   */
+  push(id: StreamId, value: Buffer): boolean {
+    this.summary.idleGroups.length = 0
+    return this.entries.push(this.entries.nameOf(id), value)
+  }
+
+  setHead(head: StreamHead, isCounted: boolean): void {
+    this.summary.isCounted = isCounted
+    this.summary.head = headItem(head, isCounted)
+  }
+
+  save(): void {
+    this.entries.save()
+    this.collection.summary = this.summary.encode()
+  }
+
+  private *collect<Item>(
+    lower: Buffer,
+    upper: Buffer,
+    range: EntryRange,
+    convert: (entry: StreamEntry) => Item,
+  ): Steps<Item[]> {
+    const limit = new ReadLimit('read the stream in pages with COUNT')
+    const found: Item[] = []
+    yield* this.entries.visit(lower, upper, range, ({ name, value }) => {
+      limit.take(entryBytes(value), REPLY_ITEMS)
+      found.push(convert({ id: idIn(name), fields: fieldsIn(value, 0) }))
+    })
+    return found
+  }
+
+  private *find(names: readonly Buffer[]): Steps<(StreamEntry | undefined)[]> {
+    const { collection, entries } = this
+    const limit = new ReadLimit('name fewer ids, or ask for a lower COUNT')
+    const found: (StreamEntry | undefined)[] = names.map(() => undefined)
+    const indexes = [...names.keys()].filter((index) => entries.mayHave(names[index]!))
+    const fitting = Math.ceil((BATCH_BYTES * collection.count) / collection.bytes)
+    const batch = Math.max(1, Math.min(PAGE_ELEMENTS_MAX, fitting))
+    for (let from = 0; from < indexes.length; from += batch) {
+      const some = indexes.slice(from, from + batch)
+      const wanted = some.map((index) => names[index]!)
+      for (const [i, value] of (yield* valuesOf(collection, wanted)).entries()) {
+        if (value === undefined) continue
+        limit.take(entryBytes(value), REPLY_ITEMS)
+        found[some[i]!] = { id: idIn(wanted[i]!), fields: fieldsIn(value, 0) }
+      }
+    }
+    return found
+  }
+
+  private *collectGroups(): Steps<Buffer[]> {
+    const limit = new ReadLimit('delete unused groups with XGROUP DESTROY')
+    const values: Buffer[] = []
+    const range = { ...allOf(ElementKind.group), limit: this.head.groups }
+    yield* forEachElement(this.collection, range, ({ value }) => {
+      limit.take(value.length)
+      values.push(value)
+    })
+    return values
+  }
+
+  private setIdle(name: Buffer, isIdle: boolean): void {
+    const others = this.summary.idleGroups.filter((each) => !each.equals(name))
+    const fits = fieldsBytes([...others, name]) <= IDLE_NAMES_BYTES_MAX
+    this.summary.idleGroups = isIdle && fits ? [...others, name] : others
+  }
+
+  /**
+   * @param end For a removed group, the argument of `sweepGroup`. 0 for dead consumers.
+   * @param name The name of the group that has dead consumers.
+   */
+  private addSweep(group: number, end: number, name: Buffer): void {
+    this.putSweep(this.summary.sweepTo++, group, end, name)
+  }
+
+  private putSweep(number: number, group: number, end: number, name: Buffer): void {
+    const value = Buffer.allocUnsafe(SweepField.name + name.length)
+    writeUint32(value, SweepField.group, group)
+    writeUint48(value, SweepField.end, end)
+    value.set(name, SweepField.name)
+    this.collection.put(numberedName(SWEEP_PREFIX, number), value)
+  }
+
+  /** Does one step of the oldest sweep. */
+  private sweep(): void {
+    const { collection, summary } = this
+    const name = numberedName(SWEEP_PREFIX, summary.sweepFrom)
+    const value = collection.get(name)
+    if (value === undefined) throw inconsistent()
+    const number = readUint32(value, SweepField.group)
+    const end = readUint48(value, SweepField.end)
+    if (end > 0) {
+      const next = sweepGroup(collection, number, end)
+      if (next > 0) {
+        this.putSweep(summary.sweepFrom, number, next, NOTHING)
+        return
+      }
+    } else {
+      const group = this.group(value.subarray(SweepField.name))
+      if (group?.number === number && group.hasDead) {
+        group.sweep()
+        group.save()
+        if (group.hasDead) return
+      }
+    }
+    collection.delete(name)
+    summary.sweepFrom += 1
+  }
+}

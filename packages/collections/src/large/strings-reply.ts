@@ -1,0 +1,61 @@
+import { Encoded, PackedStrings, type RespReply as Reply, replyBytes } from '@cassiopeia/protocol'
+
+/**
+ * Up to this many strings stay objects. An even number, so that they are whole entries of a map.
+ */
+const RUN_STRINGS = 1_024
+const CR = 13
+
+/**
+ * Collects a reply that consists of any number of strings. Many are encoded as they come, because a
+ * Buffer takes over a hundred bytes besides its own, and keeps alive the page that it lies in.
+ */
+export class StringsReply {
+  private readonly runs: Encoded[] = []
+  private strings: Buffer[] = []
+  private count = 0
+
+  constructor(private readonly shape: PackedStrings['shape']) {}
+
+  /** @param string Must not change until `finish`. The keys and values of a map alternate. */
+  add(string: Buffer): void {
+    if (this.strings.length === RUN_STRINGS) this.encodeRun()
+    this.strings.push(string)
+    this.count += 1
+  }
+
+  finish(): Reply {
+    if (this.runs.length === 0) return shaped(this.shape, this.strings)
+    this.encodeRun()
+    return new PackedStrings(this.shape, this.count, this.runs)
+  }
+
+  private encodeRun(): void {
+    replyBytes.begin(Infinity)
+    for (const string of this.strings) replyBytes.bulk(string)
+    this.runs.push(new Encoded(replyBytes.take()!))
+    this.strings = []
+  }
+}
+
+/** Returns a command's reply as a script needs it, with an object for each string. */
+export function unpacked(reply: Reply): Reply {
+  if (!(reply instanceof PackedStrings)) return reply
+  const strings: Buffer[] = []
+  for (const { bytes } of reply.replies) {
+    for (let at = 0; at < bytes.length; ) {
+      const lineEnd = bytes.indexOf(CR, at)
+      const end = lineEnd + 2 + Number(bytes.toString('latin1', at + 1, lineEnd))
+      strings.push(bytes.subarray(lineEnd + 2, end))
+      at = end + 2
+    }
+  }
+  return shaped(reply.shape, strings)
+}
+
+function shaped(shape: PackedStrings['shape'], strings: readonly Buffer[]): Reply {
+  if (shape !== 'map') return shape === 'set' ? new Set(strings) : strings
+  const map = new Map<Buffer, Buffer>()
+  for (let i = 0; i < strings.length; i += 2) map.set(strings[i]!, strings[i + 1]!)
+  return map
+}

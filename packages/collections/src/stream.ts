@@ -1,0 +1,175 @@
+import { refusal } from '@cassiopeia/protocol'
+import type { Change } from './change'
+import { type StreamValue, streamIn } from './stored-stream'
+import { after, compareIds, ID_MAX, ID_MIN, ID_PART_MAX, type StreamId } from './stream-id'
+import type { Stream, StreamEntry } from './stream-port'
+
+/** Redis stores entries in groups of this size. A trim with `~` removes only whole groups. */
+export const ROUGH_STEP = 100
+
+/** The entries of streams. Functions have the names of Redis commands. */
+
+export interface Trim {
+  /** Keeps this many of the newest entries. */
+  readonly maxLength?: number
+  /** Keeps the entries from this id on. */
+  readonly minId?: StreamId
+  /**
+   * Set for a trim with `~`: removes entries only by the hundred, as Redis does, and at most this
+   * many.
+   */
+  readonly roughMost?: number | undefined
+  /** With `~`, also removes entries that would make the stream larger than this many bytes. */
+  readonly roughBytesMax?: number
+}
+
+/** The id that a client wants for a new entry. Missing parts are chosen by the stream. */
+export interface WantedId {
+  readonly ms?: bigint
+  readonly sequence?: bigint
+}
+
+export interface Added {
+  readonly id: StreamId
+  /** How many entries were removed only because the stream had reached its size limit. */
+  readonly squeezed: number
+}
+
+export function xadd(
+  present: StreamValue,
+  wanted: WantedId,
+  fields: readonly Buffer[],
+  wallMs: number,
+  trim: Trim = {},
+): Change<Added> {
+  const stream = streamIn(present)
+  const { head, length } = stream
+  const id = nextId(head.lastId, wanted, BigInt(Math.floor(wallMs)))
+  const entry = { id, fields }
+  const { maxLength = 1, minId = ID_MIN } = trim
+  const trimmed = countToRemove(stream, trim, entry)
+  // The new entry itself may be beyond the trim's limits.
+  const isKept = trim.roughMost !== undefined || (maxLength > 0 && compareIds(id, minId) >= 0)
+  const { deletedId, groups } = head
+  const next = stream.edit({
+    head: { lastId: id, added: head.added + 1n, deletedId, groups },
+    trimmed,
+    added: isKept ? entry : undefined,
+  })
+  return { next, reply: { id, squeezed: missing(length + 1, trimmed, trim) } }
+}
+
+export function xlen(present: StreamValue): number {
+  return streamIn(present).length
+}
+
+/** @returns how many of the entries existed. */
+export function xdel(present: StreamValue, ids: readonly StreamId[]): Change<number> {
+  const stream = streamIn(present)
+  const distinct = ids
+    .toSorted(compareIds)
+    .filter((id, i, all) => i === 0 || compareIds(id, all[i - 1]!) !== 0)
+  const deleted = stream.entriesOf(distinct).filter((entry) => entry !== undefined)
+  if (deleted.length === 0) return { next: undefined, reply: 0 }
+  const { head } = stream
+  const last = deleted.at(-1)!.id
+  const deletedId = compareIds(last, head.deletedId) > 0 ? last : head.deletedId
+  return { next: stream.edit({ head: { ...head, deletedId }, deleted }), reply: deleted.length }
+}
+
+export interface Trimmed {
+  readonly removed: number
+  /** See `Added`. */
+  readonly squeezed: number
+}
+
+export function xtrim(present: StreamValue, trim: Trim): Change<Trimmed> {
+  const stream = streamIn(present)
+  const removed = countToRemove(stream, trim)
+  const reply = { removed, squeezed: missing(stream.length, removed, trim) }
+  return { next: removed === 0 ? undefined : stream.edit({ trimmed: removed }), reply }
+}
+
+/** The counters that XSETID may set, for entries that no longer exist. */
+export interface Counters {
+  readonly added?: bigint | undefined
+  readonly deletedId?: StreamId | undefined
+}
+
+/**
+ * Sets the last id: later entries must have higher ones.
+ * @param canCount Whether all nodes support the counters.
+ */
+export function xsetid(
+  present: StreamValue,
+  id: StreamId,
+  { added, deletedId }: Counters,
+  canCount: boolean,
+): Change<null> {
+  const stream = streamIn(present)
+  const { length, head } = stream
+  if (length > 0 && compareIds(id, stream.topId) < 0) {
+    throw refusal('The ID specified in XSETID is smaller than the target stream top item')
+  }
+  if (length > 0 && added !== undefined && added < length) {
+    throw refusal('The entries_added specified in XSETID is smaller than the target stream length')
+  }
+  const isCounted =
+    stream.isCounted || (canCount && (added !== undefined || deletedId !== undefined))
+  const next = {
+    lastId: id,
+    added: added ?? head.added,
+    deletedId: deletedId ?? head.deletedId,
+    groups: head.groups,
+  }
+  return { next: stream.edit({ head: next, isCounted }), reply: null }
+}
+
+/** Returns the highest id that the stream ever had. */
+export function lastId(present: StreamValue): StreamId {
+  return streamIn(present).head.lastId
+}
+
+function nextId(last: StreamId, { ms, sequence }: WantedId, nowMs: bigint): StreamId {
+  if (compareIds(last, ID_MAX) === 0) {
+    throw refusal('The stream has exhausted the last possible ID, unable to add more items')
+  }
+  if (ms === undefined) {
+    return nowMs > last.ms ? { ms: nowMs, sequence: 0n } : after(last)
+  }
+  const id = { ms, sequence: sequence ?? (ms === last.ms ? last.sequence + 1n : 0n) }
+  if (compareIds(id, ID_MIN) === 0)
+    throw refusal('The ID specified in XADD must be greater than 0-0')
+  if (compareIds(id, last) > 0 && id.sequence <= ID_PART_MAX) return id
+  throw refusal('The ID specified in XADD is equal or smaller than the target stream top item')
+}
+
+/** How many of the oldest entries to remove, for the trim's own limit and for its size limit. */
+function countToRemove(stream: Stream, trim: Trim, added?: StreamEntry): number {
+  const count = countBeyond(stream, trim, added === undefined ? 0 : 1)
+  const { roughBytesMax } = trim
+  return roughBytesMax === undefined ? count : stream.countToFit(roughBytesMax, count, added)
+}
+
+/** How many of the entries that MAXLEN permits are missing after `removedCount` removals. */
+function missing(length: number, removedCount: number, { maxLength }: Trim): number {
+  return maxLength === undefined
+    ? 0
+    : Math.max(0, Math.min(maxLength, length) - (length - removedCount))
+}
+
+/**
+ * How many of the oldest entries a trim removes.
+ * @param more How many entries are about to be added.
+ */
+function countBeyond(stream: Stream, trim: Trim, more: number): number {
+  const { maxLength, minId, roughMost } = trim
+  if (maxLength === undefined && minId === undefined) return 0
+  const { length } = stream
+  const beyond =
+    maxLength === undefined
+      ? stream.countBelow(minId!)
+      : Math.min(length, Math.max(0, length + more - maxLength))
+  if (roughMost === undefined) return beyond
+  return Math.floor(Math.min(beyond, roughMost) / ROUGH_STEP) * ROUGH_STEP
+}

@@ -1,0 +1,69 @@
+import { ValueKind } from '../cells/cell'
+import { type Moment, NEVER, NO_STAMP, type StampText } from '../cells/serial-record'
+import { pack, unpack } from './message-pack'
+import type { StoredValue } from './value'
+
+/**
+ * A transaction record is a key of its own, which decides whether a transaction takes place. The
+ * node of the transaction writes the new values there to commit it. Any other node can write that
+ * the transaction is barred. The first of these writes counts.
+ *
+ * A record serves one transaction after the other. It is used again once all keys have the values
+ * of the transaction before. A transaction within one keyspace has its record there, so that it
+ * needs only that one's home. Others have it in keyspace 0.
+ *
+ * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. A value is null for a
+ * delete, and otherwise [bytes, kind, expiry], followed by true if it `isDeletion`. The renewal is
+ * optional: [transaction, count]. Nodes of earlier releases ignore both, and drop them when they
+ * write the record.
+ */
+export interface TransactionRecord {
+  /**
+   * Transactions named up to this moment will not take place, unless they were committed before.
+   */
+  readonly barred: Moment
+  /** The latest transaction that takes place. */
+  readonly transaction: StampText
+  readonly writes: readonly KeyWrite[]
+  /** The latest transaction that has renewed its locks, and how often. */
+  readonly renewal?: Renewal | undefined
+}
+
+type Renewal = readonly [transaction: StampText, count: number]
+
+export interface KeyWrite {
+  readonly key: Buffer
+  /** Null: the key is deleted. */
+  readonly value: StoredValue | null
+}
+
+type PackedWrite = readonly [Buffer, null | readonly [Buffer, ValueKind, number, true?]]
+
+const EMPTY: TransactionRecord = { barred: NEVER, transaction: NO_STAMP, writes: [] }
+
+export function decodeTransactionRecord({ value }: { readonly value: Pick<StoredValue, 'bytes'> | undefined }): TransactionRecord {
+  if (value === undefined) return EMPTY
+  const packed = unpack(value.bytes) as [Moment, StampText, PackedWrite[], Renewal?]
+  const [barred, transaction, writes, renewal] = packed
+  return {
+    barred,
+    transaction,
+    renewal,
+    writes: writes.map(([key, given]) => {
+      if (given === null) return { key, value: null }
+      const [bytes, kind, expiryMs, isDeletion] = given
+      return { key, value: { bytes, kind, expiryMs, ...(isDeletion && { isDeletion }) } }
+    }),
+  }
+}
+
+export function encodeTransactionRecord(record: TransactionRecord): StoredValue {
+  const { barred, transaction, writes, renewal } = record
+  const packed = writes.map(({ key, value }): PackedWrite => {
+    if (value === null) return [key, null]
+    const { bytes, kind, expiryMs, isDeletion } = value
+    return [key, isDeletion === true ? [bytes, kind, expiryMs, true] : [bytes, kind, expiryMs]]
+  })
+  const bytes = pack([barred, transaction, packed, ...(renewal === undefined ? [] : [renewal])])
+  return { bytes, kind: ValueKind.messagePack, expiryMs: 0 }
+}

@@ -1,9 +1,0 @@
-import { StoredStream } from '../../../../src/protocols/redis/data-types/stored-stream'
-import { ID_MAX, ID_MIN } from '../../../../src/protocols/redis/data-types/stream-id'
-import { type StreamEntry, sameEntry } from '../../../../src/protocols/redis/data-types/stream-port'
-
-/** Returns all entries of a small stream. */
-export function entriesIn(value: Buffer | undefined): StreamEntry[] {
-  const range = { from: ID_MIN, to: ID_MAX, count: Number.POSITIVE_INFINITY }
-  return new StoredStream(value).range(range, sameEntry)
-}
