@@ -74,7 +74,7 @@ const SERVER_LAYERS = {
   replication: [
     ...['replica', 'hints', 'repair', 'headers'],
     ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
-    ...['paxos/compat', 'transactions', 'coordinator', 'streaming', 'watch'],
+    ...['transactions', 'coordinator', 'streaming', 'watch'],
   ],
   services: [
     'reports',
@@ -86,7 +86,7 @@ const SERVER_LAYERS = {
     'files',
     'bucket',
     'leases',
-    'leftovers',
+    'compat',
     'cuts',
     'sql/thread',
     'sql',
@@ -115,8 +115,6 @@ const SERVER_FOLDERS = [
 
 /** Files that may import each other's types. */
 const TYPE_CIRCLES = [
-  // The client creates its parts, and they call it back.
-  /^packages\/client\/src\//,
   // A session runs commands, and each command gets the session and its gateway.
   /^packages\/server\/src\/protocols\/redis\/[a-z-]+\.ts$/,
 ]
@@ -319,8 +317,11 @@ describe('tidy', () => {
   })
 
   test('tidy: layers of the server: imports go down', () => {
-    const folder = (path: string) =>
-      relative(join(root, 'packages/server/src'), dirname(path)) || '.'
+    const folder = (path: string) => {
+      const name = relative(join(root, 'packages/server/src'), dirname(path)) || '.'
+      // A folder `compat` that is not listed belongs to its parent.
+      return SERVER_FOLDERS.includes(name) ? name : name.replace(/\/compat$/, '')
+    }
     const wrong: string[] = []
     for (const file of sources('server')) {
       const from = SERVER_FOLDERS.indexOf(folder(file))

@@ -29,9 +29,18 @@ const SETTINGS = {
     ...commitDefine(),
   },
   alias: Object.fromEntries(
-    ['bucket', 'collections', 'env', 'files', 'lua', 'mirror', 'placement', 'protocol', 'sql', 'storage'].map(
-      (name) => [`@cassiopeia/${name}`, source(name)],
-    ),
+    [
+      'bucket',
+      'collections',
+      'env',
+      'files',
+      'lua',
+      'mirror',
+      'placement',
+      'protocol',
+      'sql',
+      'storage',
+    ].map((name) => [`@cassiopeia/${name}`, source(name)]),
   ),
 }
 

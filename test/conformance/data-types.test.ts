@@ -1,9 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import {
-  comparable,
-  Operations,
-  TYPES,
-} from '../../packages/collections/test/operations'
+import { comparable, Operations, TYPES } from '../../packages/collections/test/operations'
 import { Cleanup } from '../integration/world'
 import { amount, chooseSeed } from '../seed'
 import { RawRedis, startRedis, testWith } from './redis-tools'

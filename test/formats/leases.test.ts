@@ -1,8 +1,20 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { decodeSerialRecord, encodeSerialRecord, inKeyspace } from '@cassiopeia/protocol'
-import { decodeLeaseRecord, keysOfSession } from '@cassiopeia/protocol'
-import { heartbeatKeyOf, IN_USE_KEY, LEADER_KEY, nameIn, recordKeyOf, STANDBY_KEY } from '../../packages/server/src/services/leases/lease-record'
+import {
+  decodeLeaseRecord,
+  decodeSerialRecord,
+  encodeSerialRecord,
+  inKeyspace,
+  keysOfSession,
+} from '@cassiopeia/protocol'
+import {
+  heartbeatKeyOf,
+  IN_USE_KEY,
+  LEADER_KEY,
+  nameIn,
+  recordKeyOf,
+  STANDBY_KEY,
+} from '../../packages/server/src/services/leases/lease-record'
 
 /** Keys and a record in hex, as the first version with leases wrote them. Never write it anew. */
 const FIXTURE = JSON.parse(readFileSync(join(__dirname, 'leases.json'), 'utf8'))
@@ -25,7 +37,9 @@ describe('formats: leases', () => {
 
   test('formats: leases, version 1: a record with a run in each state is read', () => {
     const runs = decodeLeaseRecord(Buffer.from(FIXTURE.record, 'hex'))
-    expect(runs.map((run) => ({ ...run, keys: keysOfSession(run).map(String) }))).toEqual(FIXTURE.runs)
+    expect(runs.map((run) => ({ ...run, keys: keysOfSession(run).map(String) }))).toEqual(
+      FIXTURE.runs,
+    )
   })
 
   test('formats: leases, level 6: the owner and the precedence of a cell are the same', () => {

@@ -4,6 +4,7 @@ import {
   cellKey,
   cellValue,
   decodeClusterMap,
+  decodeTransactionRecord,
   isLocked,
   narrowToken,
   RECORD_KEY_PREFIX,
@@ -19,7 +20,6 @@ import { readIdentity } from '../../packages/server/src/cluster/topology/node-id
 import { RepairState } from '../../packages/server/src/replication/repair/repair-state'
 import { PurgeRecord } from '../../packages/server/src/replication/replica/purge-record'
 import { RepairCutoffs } from '../../packages/server/src/replication/replica/repair-cutoffs'
-import { decodeTransactionRecord } from '@cassiopeia/protocol'
 import { readBlockRecord } from '../../packages/server/src/services/keyspaces/block-record'
 import { type FrozenFiles, filesOf, freeze } from './frozen'
 

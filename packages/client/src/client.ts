@@ -82,6 +82,28 @@ import type { ClientTracer } from './tracing/tracer'
 import { type OpenTransaction, TransactionCalls } from './transactions/transaction'
 import { Watch, type WatchOptions } from './watch/watch'
 
+/** The members of `CassioClient` that do not concern keys. */
+type Whole =
+  | 'connect'
+  | 'disconnect'
+  | 'on'
+  | 'off'
+  | 'status'
+  | 'hotKeys'
+  | 'logLevel'
+  | 'profile'
+  | 'members'
+  | 'repair'
+  | 'clusterMap'
+  | 'outcome'
+  | 'coordination'
+  | 'files'
+  | 'access'
+  | 'keyspaces'
+  | 'sql'
+  | 'keyspace'
+type CallsOnKeys = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDispose>
+
 /** One `getMany`, `setMany` or `delMany` has at most this many calls in flight. */
 const BATCH_WINDOW = 128
 const NO_OPTIONS = Object.freeze({})
@@ -723,7 +745,8 @@ export class CassioClient {
    * await client.get('pet:5') // 'Luna'
    */
   withPrefix(prefix: Key): PrefixedClient {
-    return new PrefixedClient(this, this.leaseCalls, prefix)
+    // The compiler checks here that `PrefixedClient` has every call that concerns keys.
+    return new PrefixedClient(this, this.leaseCalls, prefix) satisfies CallsOnKeys
   }
 
   /**

@@ -232,17 +232,9 @@ export type { Mirror, MirrorEvent } from './mirror/client-mirror'
 export type { MirrorOptions } from './mirror/mirror-options'
 export { type ClientOptions, type ClientPorts, DEFAULT_PORT } from './options'
 export type { PrefixedClient } from './prefixed-client'
-export type {
-  ClientSql,
-  SqlBatchOptions,
-  Sqlite,
-  SqlOptions,
-  SqlRow,
-  SqlSchemaOptions,
-  SqlSubscribeOptions,
-  SqlWrite,
-} from './sql/sql'
+export type { ClientSql, SqlBatchOptions, SqlSchemaOptions } from './sql/sql'
 export type { SqlSubscription, SqlSubscriptionEvent } from './sql/sql-subscription'
+export type { Sqlite, SqlOptions, SqlRow, SqlSubscribeOptions, SqlWrite } from './sql/sql-types'
 export type { SqlView, SqlViewCallOptions, SqlViewOptions, SqlViewTerms } from './sql/sql-view'
 export type { SqlBatchTotals } from './sql/write-in-batches'
 export type { ClientSpan, ClientTracer } from './tracing/tracer'

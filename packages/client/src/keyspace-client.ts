@@ -1,10 +1,16 @@
 import { type CallOptions, checkNames, OptionNames } from './call-options'
-import type { CassioClient } from './client'
 import type { Coordination } from './coordination/coordination'
+import type { CoordinationClient } from './coordination/coordination-client'
 import type { Caller } from './dispatch/caller'
 import type { OperationOutcome } from './dispatch/operation-name'
 import type { ClientLeases } from './leases/client-leases'
-import { PrefixedClient } from './prefixed-client'
+import { type KeyCalls, PrefixedClient } from './prefixed-client'
+
+/** The `CassioClient` whose calls on keys go to the keyspace. */
+interface InnerClient extends KeyCalls, Pick<CoordinationClient, 'outcome'> {
+  readonly coordination: Coordination
+  readonly control: unknown
+}
 
 /**
  * A client for the keys of one keyspace, made by `client.keyspace`. It has all calls of a
@@ -21,7 +27,7 @@ export class KeyspaceClient extends PrefixedClient {
   constructor(
     /** The keyspace's name. */
     readonly name: string,
-    private readonly inner: CassioClient,
+    private readonly inner: InnerClient,
     private readonly caller: Caller,
     leaseCalls: ClientLeases,
   ) {
@@ -40,7 +46,7 @@ export class KeyspaceClient extends PrefixedClient {
   }
 
   /** Its calls on keys go to the keyspace, as those of an import must. @internal */
-  get control(): CassioClient['control'] {
+  get control(): unknown {
     return this.inner.control
   }
 

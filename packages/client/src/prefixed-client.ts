@@ -10,7 +10,6 @@ import {
   type ValueOptions,
   type WriteOptions,
 } from './call-options'
-import type { CassioClient } from './client'
 import type { HashHandle } from './collections/hash-handle'
 import type { ListHandle } from './collections/list-handle'
 import type { SetHandle } from './collections/set-handle'
@@ -30,27 +29,8 @@ import type { MirrorOptions } from './mirror/mirror-options'
 import type { OpenTransaction } from './transactions/transaction'
 import type { Watch, WatchOptions } from './watch/watch'
 
-/** The members of `CassioClient` that do not concern keys. */
-type Whole =
-  | 'connect'
-  | 'disconnect'
-  | 'on'
-  | 'off'
-  | 'status'
-  | 'hotKeys'
-  | 'logLevel'
-  | 'profile'
-  | 'members'
-  | 'repair'
-  | 'clusterMap'
-  | 'outcome'
-  | 'coordination'
-  | 'files'
-  | 'access'
-  | 'keyspaces'
-  | 'sql'
-  | 'keyspace'
-type KeyCalls = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDispose>
+/** The calls on keys. `CassioClient` has them too, for keys without a prefix. */
+export type KeyCalls = Omit<PrefixedClient, 'lease' | 'leases'>
 
 /** The scan options that are keys, or beginnings of keys. */
 const KEY_OPTIONS = ['after', 'from', 'to'] as const
@@ -72,7 +52,7 @@ export class PrefixedClient {
    * @internal
    */
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: KeyCalls,
     private readonly leaseCalls: ClientLeases,
     prefix: Key,
   ) {
@@ -296,8 +276,7 @@ export class PrefixedClient {
 
   /** Returns a client for the keys that begin with this client's prefix followed by `prefix`. */
   withPrefix(prefix: Key): PrefixedClient {
-    // The compiler checks here that this class has every call of the client that concerns keys.
-    return this.client.withPrefix(this.whole(prefix)) satisfies KeyCalls
+    return this.client.withPrefix(this.whole(prefix))
   }
 
   /** Anything that is not a key is passed on unchanged, so that the client refuses it. */

@@ -1,3 +1,4 @@
+import type { DataType } from '@cassiopeia/protocol'
 import {
   allocateValue,
   copyBytes,
@@ -10,7 +11,6 @@ import {
   writeUint16,
   writeUint32,
 } from '@cassiopeia/protocol'
-import type { DataType } from '@cassiopeia/protocol'
 
 const FIRST_BYTES = 1_024
 

@@ -1,5 +1,4 @@
-import { type DataType, StoredItems } from '@cassiopeia/protocol'
-import { ReplyError } from '@cassiopeia/protocol'
+import { type DataType, ReplyError, StoredItems } from '@cassiopeia/protocol'
 
 export { DataType, itemsFault as fault } from '@cassiopeia/protocol'
 

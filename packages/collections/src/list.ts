@@ -1,7 +1,6 @@
-import { refusal } from '@cassiopeia/protocol'
+import { DataType, refusal } from '@cassiopeia/protocol'
 import { checkCount, spanOf } from './arguments'
 import { type Change, change } from './change'
-import { DataType } from '@cassiopeia/protocol'
 import { Items } from './items'
 
 /** Lists. Items are the elements from left to right. Functions have the names of Redis commands. */

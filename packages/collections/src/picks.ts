@@ -1,5 +1,4 @@
-import { mix32 } from '@cassiopeia/protocol'
-import { ownRefusal } from '@cassiopeia/protocol'
+import { mix32, ownRefusal } from '@cassiopeia/protocol'
 
 /** Returns a random number from a uniform distribution, 0 <= n < 1. */
 export type Unit = () => number

@@ -1,5 +1,4 @@
-import { KeyMap } from '@cassiopeia/protocol'
-import { DataType } from '@cassiopeia/protocol'
+import { DataType, KeyMap } from '@cassiopeia/protocol'
 import { fault, Items } from './items'
 
 export interface ScoredMember {

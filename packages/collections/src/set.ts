@@ -1,6 +1,6 @@
+import { DataType } from '@cassiopeia/protocol'
 import { checkCount, distinct } from './arguments'
 import { type Change, change } from './change'
-import { DataType } from '@cassiopeia/protocol'
 import { Items } from './items'
 import { pick, pickCounted, pickDistinct, type Unit } from './picks'
 import { type ScanPage, type ScanRequest, scanItems } from './scan-items'

@@ -1,5 +1,4 @@
-import { formatScore, KeyMap } from '@cassiopeia/protocol'
-import { refusal } from '@cassiopeia/protocol'
+import { formatScore, KeyMap, refusal } from '@cassiopeia/protocol'
 import { distinct } from './arguments'
 import type { Change } from './change'
 import { type ScanPage, type ScanRequest, scanIndexes } from './scan-items'

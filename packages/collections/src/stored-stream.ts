@@ -1,7 +1,6 @@
-import { GROUPS_VERSION, groupsIn, STREAM_GROUPS_AT } from '@cassiopeia/protocol'
+import { DataType, GROUPS_VERSION, groupsIn, STREAM_GROUPS_AT } from '@cassiopeia/protocol'
 import { change, type Edit } from './change'
 import { ConsumerGroup, groupName } from './consumer-group'
-import { DataType } from '@cassiopeia/protocol'
 import { fault, Items } from './items'
 import {
   after,

@@ -2,15 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { chooseSeed } from '../../../test/seed'
 import { hrandfield, hscan, hset } from '../src/hash'
 import { REPEATED_MAX } from '../src/picks'
-import {
-  sadd,
-  scard,
-  smembers,
-  spop,
-  srandmember,
-  srem,
-  sscan,
-} from '../src/set'
+import { sadd, scard, smembers, spop, srandmember, srem, sscan } from '../src/set'
 
 const seed = chooseSeed()
 

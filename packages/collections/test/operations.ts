@@ -1,5 +1,6 @@
 import type { KeyedRandom } from '@cassiopeia/env'
 import { formatScore } from '@cassiopeia/protocol'
+import type { Answer } from '../../server/test/protocols/redis/reply-parser'
 import * as hash from '../src/hash'
 import * as list from '../src/list'
 import type { ScanPage } from '../src/scan-items'
@@ -7,7 +8,6 @@ import type { ScoredMember } from '../src/scored-items'
 import * as set from '../src/set'
 import * as sorted from '../src/sorted-set'
 import * as ranges from '../src/sorted-set-ranges'
-import type { Answer } from '../../server/test/protocols/redis/reply-parser'
 
 /** Random commands, each as a client of Redis sends it and as a call of ours. */
 export interface Operation {

@@ -420,13 +420,13 @@ export {
   beginsWith,
   bufferOf,
   copyBytes,
+  copyOf,
   readUint16,
   readUint32,
   readUint48,
   writeUint16,
   writeUint32,
   writeUint48,
-  copyOf,
 } from './common/bytes'
 export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex, sha256Of } from './common/checksum'
 export { compareRanges } from './common/compare-ranges'
@@ -467,7 +467,9 @@ export {
 } from './common/sql-tokens'
 export { sum, sumOf, totalLength } from './common/sums'
 export { isTransient } from './common/transient-errors'
-export * from './deprecated'
+export * from './compat/deprecated'
+export * from './resp/integers'
+export * from './resp/refusals'
 export {
   BigNumber,
   BooleanReply,
@@ -476,6 +478,7 @@ export {
   MultipleReplies,
   NO_ARRAY,
   NodeRefusal,
+  PackedStrings,
   Pairs,
   Push,
   ReplyError,
@@ -483,20 +486,16 @@ export {
   type RespVersion,
   Status,
   Verbatim,
-  PackedStrings,
 } from './resp/reply'
-export * from './resp/integers'
-export * from './resp/refusals'
 export { replyBytes } from './resp/reply-bytes'
 export { formatNumber, formatScore } from './resp/score'
 export { checkedText } from './text/check-text'
 export { ToUtf8 } from './text/to-utf8'
 export * from './values/collection-header'
-export * from './values/lease-record'
-export * from './values/transaction-record'
 export { addToCounter, type CounterTerms } from './values/counter'
 export { isDeletedRow } from './values/deleted-row'
 export { exactNumber, InexactNumberError, readJson, writeJson } from './values/json-text'
+export * from './values/lease-record'
 export {
   editLine,
   filterLine,
@@ -541,6 +540,7 @@ export {
   STREAM_GROUPS_AT,
   StoredItems,
 } from './values/stored-items'
+export * from './values/transaction-record'
 export type { GivenValue, StoredValue } from './values/value'
 export {
   DEFAULT_EXPIRY,

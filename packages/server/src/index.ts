@@ -2,6 +2,17 @@
  * A node of the cluster, to be run in a process of one's own: `startNode` for a real one,
  * `startCluster` for tests, on loopback or on virtual time.
  */
+
+export {
+  type StoredGroup,
+  storedGroup,
+  storedHash,
+  storedList,
+  storedSet,
+  storedSortedSet,
+  storedStream,
+  storedStreamWithGroups,
+} from '@cassiopeia/collections'
 export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
 export {
   NODE_OPTION_TABLE,
@@ -17,16 +28,6 @@ export { type FoundedNode, readFoundedNode } from './cluster/topology/node-ident
 export { DECODERS } from './compat/decoders'
 export type { Node } from './node/node'
 export { startNode } from './node/start-node'
-export {
-  type StoredGroup,
-  storedGroup,
-  storedHash,
-  storedList,
-  storedSet,
-  storedSortedSet,
-  storedStream,
-  storedStreamWithGroups,
-} from '@cassiopeia/collections'
 export type { ClusterOptions, SimulatedClusterOptions } from './testing/cluster-options'
 export type { LoopbackCluster } from './testing/loopback-cluster'
 export type { SimulatedCluster } from './testing/simulated-cluster'

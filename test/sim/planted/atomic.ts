@@ -56,7 +56,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: the power must fail within one sync.
     rig: 'tests',
     name: 'a step is answered before its promise is durable',
-    suites: ['packages/server/test/replication/paxos/serial-replica'],
+    suites: ['packages/server/test/replication/paxos/acceptor/serial-replica'],
     plant: () =>
       replace(SerialReplica, 'afterKept', () => (kept: Promise<void>, step: { onKept(): void }) => {
         kept.catch(() => {})
@@ -67,7 +67,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // It only costs time.
     rig: 'tests',
     name: 'a silent replica keeps its place, and a spare one answers each step late',
-    suites: ['packages/server/test/replication/paxos/hedges'],
+    suites: ['packages/server/test/replication/paxos/proposer/hedges'],
     tests: 'falls silent',
     plant: () => replace(Hedges, 'onLate', () => () => {}),
   },

@@ -7,11 +7,11 @@ import {
   type AntiEntropyParts,
 } from '../../../packages/server/src/replication/repair/anti-entropy'
 import { CellCopier } from '../../../packages/server/src/replication/repair/cell-copier'
+import { WholeComparison } from '../../../packages/server/src/replication/repair/compat/whole-comparison'
 import { DigestReader } from '../../../packages/server/src/replication/repair/digest-reader'
 import { LocalRepairPeer } from '../../../packages/server/src/replication/repair/local-repair-peer'
 import { PagedComparison } from '../../../packages/server/src/replication/repair/paged-comparison'
 import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
-import { WholeComparison } from '../../../packages/server/src/replication/repair/whole-comparison'
 import {
   CutoffVerdict,
   RepairCutoffs,

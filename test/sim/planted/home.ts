@@ -12,8 +12,8 @@ import {
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const HOME = ['packages/server/test/replication/paxos/home']
-const WIDE_HOME = ['packages/server/test/replication/paxos/wide-home']
-const TURNS = ['packages/server/test/replication/paxos/turns']
+const WIDE_HOME = ['packages/server/test/replication/paxos/home/wide-home']
+const TURNS = ['packages/server/test/replication/paxos/proposer/turns']
 
 /** The three rules of `paxos/home/home.ts`, each left out. */
 export const withoutRule: Readonly<Record<1 | 2 | 3, PlantedBug['plant']>> = {

@@ -134,7 +134,7 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
-    suites: ['packages/server/test/replication/paxos/step-sender'],
+    suites: ['packages/server/test/replication/paxos/steps/step-sender'],
     name: 'rounds send cells to a link that is full',
     tests: 'link is nearly full',
     plant: () =>

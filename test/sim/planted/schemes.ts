@@ -14,7 +14,7 @@ import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const MODEL = {
   rig: 'tests',
-  suites: ['packages/server/test/cluster/members/scheme-steps'],
+  suites: ['packages/server/test/cluster/members/rebalance/scheme-steps'],
 } as const
 
 /** Only the replicas that the rule needs take part. */

@@ -44,7 +44,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     // Few seeds have one node, Redis clients and a kill.
     rig: 'tests',
     name: 'an immediate change is answered before it is durable',
-    suites: ['packages/server/test/replication/paxos/immediate-changes'],
+    suites: ['packages/server/test/replication/paxos/proposer/immediate-changes'],
     plant: () =>
       replace(
         ImmediateChanges,

@@ -3,13 +3,13 @@ import {
   cellKeyLength,
   cellSize,
   cellValue,
+  decodeTransactionRecord,
   isTombstone,
   keyspaceIdOfKey,
   keyspaceNumber,
 } from '@cassiopeia/protocol'
 import { PageBuilder, partitionOfCell } from './cell-pages'
 import type { CellPage, CellSource, Moment } from './cell-source'
-import { decodeTransactionRecord } from '@cassiopeia/protocol'
 
 /** Selects cells by their keyspace. Numbers are reused, so a partition does not identify it. */
 
@@ -47,8 +47,9 @@ export async function* recordsFor(
   for await (const { cells } of pages) {
     const isWanted = (at: number) =>
       !isTombstone(cells, at) &&
-      decodeTransactionRecord({ value: { bytes: cellValue(cells, at) } })
-        .writes.some(({ key }) => keyspaceIdOfKey(key) === id)
+      decodeTransactionRecord({ value: { bytes: cellValue(cells, at) } }).writes.some(
+        ({ key }) => keyspaceIdOfKey(key) === id,
+      )
     yield* selected(cells, isWanted, partitionBits)
   }
 }

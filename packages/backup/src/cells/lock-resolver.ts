@@ -7,6 +7,7 @@ import {
   cellKind,
   cellSize,
   cellValue,
+  decodeTransactionRecord,
   isTombstone,
   KeyMap,
   makeSerialCell,
@@ -17,7 +18,6 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import type { CellSource } from './cell-source'
-import { decodeTransactionRecord } from '@cassiopeia/protocol'
 
 /** The transaction that a record has committed, and its writes by their keys as latin1. */
 interface Outcome {

@@ -1,4 +1,5 @@
 import { StoredValue } from '@cassiopeia/client'
+import { type Collection, formOf, Header } from '@cassiopeia/collections'
 import {
   abbreviate,
   CassioError,
@@ -10,7 +11,6 @@ import {
   isTombstone,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { type Collection, formOf, Header } from '@cassiopeia/collections'
 import type { Scratch } from '../cells/scratch'
 import { PAGE_BYTES, PAGE_ITEMS } from '../copy/collection-pages'
 import { type Element, Elements, type NameRange } from './elements'

@@ -1,12 +1,13 @@
 import {
   type CassioError,
   cellValue,
+  decodeLeaseRecord,
   inKeyspace,
   KeySet,
+  keysOfSession,
   LEASE_KEY_PREFIX,
 } from '@cassiopeia/protocol'
 import type { CellSource } from '../cells/cell-source'
-import { decodeLeaseRecord, keysOfSession } from '@cassiopeia/protocol'
 import type { LockResolver } from '../cells/lock-resolver'
 import { hasPrefix, visitLiveCells } from './live-cells'
 

@@ -15,12 +15,12 @@ import {
   cellKind,
   cellSize,
   cellValue,
+  decodeTransactionRecord,
   FILE_KEY_PREFIX,
   keyBeginsWith,
   valueBytesMax,
 } from '@cassiopeia/protocol'
 import type { CellPage } from '../cells/cell-source'
-import { decodeTransactionRecord } from '@cassiopeia/protocol'
 import type { FileContent } from '../repository/saved-files'
 
 const SHA256_BYTES = 32

@@ -1,22 +1,25 @@
-import { encodeLeaseRecord, type KeyWrite } from '@cassiopeia/protocol'
+import type { Collection } from '@cassiopeia/collections'
+import {
+  ChangeList,
+  type ElementChange,
+  formOf,
+  Generation,
+  Header,
+  storedSet,
+} from '@cassiopeia/collections'
 import {
   colocatedKey,
   DataType,
+  encodeLeaseRecord,
   HEADER_KIND,
   type KeyLock,
+  type KeyWrite,
   NO_STAMP,
   StoredItems,
   ValueKind,
 } from '@cassiopeia/protocol'
 import * as fileKeys from '../../../files/src/file-keys'
 import { encodeFile } from '../../../files/src/records'
-import { formOf } from '@cassiopeia/collections'
-import { storedSet } from '@cassiopeia/collections'
-import { type ElementChange } from '@cassiopeia/collections'
-import { ChangeList } from '@cassiopeia/collections'
-import type { Collection } from '@cassiopeia/collections'
-import { Generation } from '@cassiopeia/collections'
-import { Header } from '@cassiopeia/collections'
 import type { KeyState } from '../../../server/src/replication/paxos/operations/advance'
 import * as records from '../../../server/src/replication/transactions/transaction-record'
 import * as leases from '../../../server/src/services/leases/lease-record'

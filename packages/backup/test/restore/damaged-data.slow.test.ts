@@ -1,6 +1,6 @@
+import { storedList } from '@cassiopeia/collections'
 import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { COLOCATED_KEY_PREFIX, ConsistencyLevel, cellKey } from '@cassiopeia/protocol'
-import { storedList } from '@cassiopeia/collections'
 import type { SavedPoint } from '../../src'
 import { dataType, inSmallPages, prove, Site } from './world'
 

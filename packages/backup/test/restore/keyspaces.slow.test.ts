@@ -1,6 +1,6 @@
+import { storedList } from '@cassiopeia/collections'
 import { sleep } from '@cassiopeia/env'
 import { isLocked, unpackCells } from '@cassiopeia/protocol'
-import { storedList } from '@cassiopeia/collections'
 import { readContents, Scratch, takeCut } from '../../src'
 import { keyspaceCells, recordsFor } from '../../src/cells/keyspace-cells'
 import { controlOf } from '../../src/common/control'

@@ -1,6 +1,6 @@
 import type { Lease } from '@cassiopeia/client'
-import { FeatureLevel } from '@cassiopeia/protocol'
 import { storedList } from '@cassiopeia/collections'
+import { FeatureLevel } from '@cassiopeia/protocol'
 import { SavedCollection } from '../../src/contents/saved-collection'
 import { StagedWrite } from '../../src/copy/collection-pages'
 import { LeaseGuard } from '../../src/restore/lease-guard'

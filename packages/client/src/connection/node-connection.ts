@@ -33,9 +33,9 @@ import {
 } from '@cassiopeia/protocol'
 import { protocolError, readFault } from '../dispatch/answers'
 import { NodeCapacity } from '../dispatch/node-capacity'
-import type { Attempt } from '../dispatch/operation'
 import type { NodeHealth } from '../dispatch/overdue-policy'
 import { hedgeDelay, usualLatency } from '../dispatch/retry-policy'
+import type { OutgoingRequest } from './request'
 import { encodeRequest } from './request-encoder'
 import { RequestTable } from './request-table'
 import type { Destination, Security } from './security'
@@ -71,13 +71,13 @@ export interface ConnectionOwner {
   /** There is so much output that it should be sent before the turn ends. */
   onMuchOutput(connection: NodeConnection): void
   /** Sets the attempt's `deadlineMs`, right before it is sent. */
-  onSend(attempt: Attempt, nowMs: number): void
+  onSend(attempt: OutgoingRequest, nowMs: number): void
   /** Called for FOUND, NOT_FOUND, WRITTEN, RESULT and FAULT. An exception closes the connection. */
-  onAnswer(attempt: Attempt, type: number, buffer: Buffer, from: number, to: number): void
+  onAnswer(attempt: OutgoingRequest, type: number, buffer: Buffer, from: number, to: number): void
   /** Called for OVERDUE. The attempt stays in flight. */
-  onOverdue(attempt: Attempt, error: CassioError): void
+  onOverdue(attempt: OutgoingRequest, error: CassioError): void
   /** Called once. `lost` are the requests without an answer, sent or not. */
-  onClosed(connection: NodeConnection, error: CassioError, lost: Attempt[]): void
+  onClosed(connection: NodeConnection, error: CassioError, lost: OutgoingRequest[]): void
 }
 
 export interface ConnectionSettings {
@@ -139,9 +139,9 @@ export class NodeConnection implements NodeHealth {
   private readonly handshakeTimer: Timer
   private readonly writer = new FrameWriter()
   private readonly reader: FrameReader
-  private readonly requests = new RequestTable<Attempt>()
+  private readonly requests = new RequestTable<OutgoingRequest>()
   private readonly remoteClock = new RemoteClock()
-  private queue: Attempt[] = []
+  private queue: OutgoingRequest[] = []
   private queuedBytes = 0
   private openedMs = 0
   private outputAnnounced = false
@@ -212,7 +212,7 @@ export class NodeConnection implements NodeHealth {
     return waiting === 0 || waiting + bytes <= this.settings.sendBufferBytesMax
   }
 
-  enqueue(attempt: Attempt): void {
+  enqueue(attempt: OutgoingRequest): void {
     this.inFlight += 1
     if (attempt.operation.isLongPoll) this.longPolls += 1
     this.inFlightBytes += attempt.operation.bytes
@@ -223,7 +223,7 @@ export class NodeConnection implements NodeHealth {
   }
 
   /** Ignores the answer to this attempt, if one still comes. */
-  forget(attempt: Attempt): void {
+  forget(attempt: OutgoingRequest): void {
     if (attempt.isOver) return
     this.end(attempt)
     if (attempt.isSent) this.requests.take(attempt.id)
@@ -298,7 +298,7 @@ export class NodeConnection implements NodeHealth {
   /**
    * Called for answers only: the silence of a stopped node says nothing about its usual latency.
    */
-  observeLatency(attempt: Attempt, nowMs: number): void {
+  observeLatency(attempt: OutgoingRequest, nowMs: number): void {
     const measuredMs = nowMs - attempt.sentMs
     this.capacity.onAnswered(measuredMs)
     if (attempt.operation.body.type === MessageType.GET) {
@@ -339,7 +339,7 @@ export class NodeConnection implements NodeHealth {
     return this.state === 'ready' || this.state === 'leaving'
   }
 
-  private end(attempt: Attempt): void {
+  private end(attempt: OutgoingRequest): void {
     invariant(!attempt.isOver, 'an attempt ends once')
     attempt.isOver = true
     this.inFlight -= 1
@@ -356,7 +356,7 @@ export class NodeConnection implements NodeHealth {
     if (this.inFlight === 0 && this.leaveReason !== undefined) this.close(this.leaveReason)
   }
 
-  private send(attempt: Attempt, nowMs: number, epoch: number): void {
+  private send(attempt: OutgoingRequest, nowMs: number, epoch: number): void {
     invariant(!attempt.isSent, 'an attempt is sent once')
     attempt.isSent = true
     attempt.sentMs = nowMs

@@ -1,28 +1,25 @@
 import {
-  type ConsistencyCode,
   ConsistencyLevel,
-  consistencyName,
   encodeCall,
   type FrameWriter,
   MessageType,
   Request,
   writeUint32,
 } from '@cassiopeia/protocol'
-import { type Attempt, hasLevelParam } from '../dispatch/operation'
-
-/** The levels that replace those of datacenters on a node of an earlier release. */
-const EARLIER_LEVELS: Readonly<Record<string, ConsistencyLevel | undefined>> = Object.freeze({
-  LOCAL_ONE: 'ONE',
-  LOCAL_QUORUM: 'QUORUM',
-  EACH_QUORUM: 'QUORUM',
-})
+import { earlierCode, earlierParams } from './compat/earlier-levels'
+import type { OutgoingRequest } from './request'
+import { hasLevelParam } from './request'
 
 /**
  * Encodes a GET, PUT or CALL.
  * @see docs/internals/formats/wire.md
  * @param deadline In the receiver's monotonic milliseconds.
  */
-export function encodeRequest(writer: FrameWriter, attempt: Attempt, deadline: number): void {
+export function encodeRequest(
+  writer: FrameWriter,
+  attempt: OutgoingRequest,
+  deadline: number,
+): void {
   const { id, epoch, operation, connection } = attempt
   const { body, level } = operation
   if (body.type === MessageType.CALL) {
@@ -40,13 +37,4 @@ export function encodeRequest(writer: FrameWriter, attempt: Attempt, deadline: n
   writeUint32(buffer, at + Request.epoch, epoch)
   buffer.writeDoubleBE(deadline, at + Request.deadline)
   buffer.set(body.bytes, at + Request.rest)
-}
-
-function earlierCode(level: number): number {
-  return ConsistencyLevel[EARLIER_LEVELS[consistencyName(level as ConsistencyCode)]!]
-}
-
-function earlierParams(params: unknown): unknown {
-  const level = EARLIER_LEVELS[(params as { readonly level?: string } | null)?.level ?? '']
-  return level === undefined ? params : { ...(params as object), level }
 }

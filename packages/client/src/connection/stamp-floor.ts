@@ -7,7 +7,7 @@ import {
   STAMP_COUNTER_MAX,
   STAMP_MS_MAX,
 } from '@cassiopeia/protocol'
-import type { Operation } from '../dispatch/operation'
+import type { Body } from './request'
 
 /**
  * An upper bound of a node's hybrid time: the time that it reported, plus the time that the report
@@ -94,7 +94,7 @@ export function stampFloor(readings: readonly HybridReading[], nowMs: number): n
  * Prepares a write to be sent again. It gets a name if an earlier attempt may have taken effect.
  */
 export function markRepeat(
-  { body, mayBeApplied, sinceMs }: Pick<Operation, 'body' | 'mayBeApplied' | 'sinceMs'>,
+  { body, mayBeApplied, sinceMs }: { body: Body; mayBeApplied: boolean; sinceMs: number },
   floorMs: number,
   random: Random,
 ): void {

@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { ttlOf } from '../call-options'
-import type { CassioClient } from '../client'
 import type { Key } from '../keys/keys'
+import type { CoordinationClient } from './coordination-client'
 import { Gate } from './gate'
 import { EMPTY, isAdmitted, isLine, isWithin, type LockLine, type LockLineEntry } from './line'
 import { type Held, type HoldOptions, LineMembership, type LinePorts, TTL_MS } from './membership'
@@ -39,7 +39,7 @@ interface Done<Result> {
 export class Coordination {
   /** @internal */
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: CoordinationClient,
     private readonly ports: () => LinePorts,
     // Shared by all keyspaces of a client.
     private readonly held = new Set<LineMembership>(),

@@ -3,10 +3,10 @@ import { CassioError, editLine, formatDuration } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { fenceOf } from '../atomic/conditions'
 import { checkCallback, checkNames } from '../call-options'
-import type { CassioClient } from '../client'
 import { retryAfterProcessPause } from '../connection/process-pause'
 import { type ClientEvents, notify } from '../events'
 import type { Key } from '../keys/keys'
+import type { CoordinationClient } from './coordination-client'
 import { DeadEntryDetector, EMPTY, filterLine, type LockLine, type LockLineEntry } from './line'
 import { SharedLine } from './shared-line'
 import { ABOVE_RATE, pause, pollUntil, type WaitPorts } from './waiting'
@@ -88,7 +88,7 @@ export class LineMembership implements Held {
 
   /** @throws RangeError for options outside their limits. */
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: CoordinationClient,
     key: Key,
     private readonly ports: LinePorts,
     private readonly options: HoldOptions,

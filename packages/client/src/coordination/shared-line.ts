@@ -8,9 +8,9 @@ import {
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { conditionalReceipt } from '../atomic/conditions'
 import { isUnknownToNode } from '../atomic/counters'
-import type { CassioClient } from '../client'
 import type { Entry } from '../dispatch/answers'
 import { encodeKey, type Key } from '../keys/keys'
+import type { CoordinationClient } from './coordination-client'
 import { isLine, keptForMs, type LockLine } from './line'
 import { SharedValue } from './shared-value'
 
@@ -22,7 +22,7 @@ export class SharedLine extends SharedValue<LockLine> {
   private lacksLineCommand = false
 
   constructor(
-    client: CassioClient,
+    client: CoordinationClient,
     key: Key,
     private readonly atomic: Pick<AtomicCalls, 'run'>,
   ) {

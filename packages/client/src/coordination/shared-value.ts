@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
-import type { CassioClient } from '../client'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
 import type { Key } from '../keys/keys'
+import type { CoordinationClient } from './coordination-client'
 
 /** A change fails after this many attempts in which another client was first. */
 const CHANGES_MAX = 200
@@ -26,7 +26,7 @@ export class SharedValue<Value> {
   protected isUnsure = false
 
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: CoordinationClient,
     protected readonly key: Key,
     /** Milliseconds until the value expires if it is not changed; undefined for never. */
     private readonly ttlMsOf: (value: Value) => number | undefined,

@@ -1,6 +1,6 @@
 import { checkNames } from '../call-options'
-import type { CassioClient } from '../client'
 import type { Key } from '../keys/keys'
+import type { CoordinationClient } from './coordination-client'
 import type { LinePorts } from './membership'
 import { checkOwnValue } from './shared-value'
 import { WAIT_NAMES, type WaitOptions, waitFor } from './waiting'
@@ -31,7 +31,7 @@ export type Happening<Details = unknown> = SignalledEvent<Details>
 export class Signals {
   /** @internal */
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: CoordinationClient,
     private readonly key: Key,
     private readonly ports: LinePorts,
   ) {}

@@ -1,6 +1,6 @@
 import { checkNames } from '../call-options'
-import type { CassioClient } from '../client'
 import type { Key } from '../keys/keys'
+import type { CoordinationClient } from './coordination-client'
 import { isLine, keptForMs, type LockLine, updateLineEntry } from './line'
 import { type Held, type HoldOptions, LineMembership, type LinePorts } from './membership'
 import { checkOwnValue, SharedValue } from './shared-value'
@@ -31,7 +31,7 @@ export interface DrainOptions extends WaitOptions {
 export class Workers {
   /** @internal */
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: CoordinationClient,
     private readonly key: Key,
     private readonly ports: LinePorts,
     // Registers a worker, so that it is released when the client disconnects.

@@ -10,7 +10,8 @@ import {
   type TransactionParams,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../connection/cluster-view'
-import { hasLevelParam, type Operation } from '../dispatch/operation'
+import { hasLevelParam } from '../connection/request'
+import type { Operation } from '../dispatch/operation'
 import type { ClientSettings } from '../options'
 
 /** Finds out which level a request has in a cluster with datacenters. Pure. */

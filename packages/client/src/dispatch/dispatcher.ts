@@ -11,6 +11,7 @@ import type { ClusterView } from '../connection/cluster-view'
 import { ConnectionPool, type PoolOwner, type PoolSettings } from '../connection/connection-pool'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
+import type { Body } from '../connection/request'
 import { hybridSince, markRepeat, raiseStamp } from '../connection/stamp-floor'
 import { TurnFlusher } from '../connection/turn-flusher'
 import type { DatacenterRouting, DatacenterSettings } from '../datacenters/datacenter-routing'
@@ -27,14 +28,7 @@ import { AbortListeners } from './abort-listeners'
 import { Admission } from './admission'
 import { Alarm } from './alarm'
 import { type AnswerShape, readAnswer, readFault } from './answers'
-import {
-  Attempt,
-  asksForMap,
-  type Binding,
-  type Body,
-  Operation,
-  type WaitingFor,
-} from './operation'
+import { Attempt, asksForMap, type Binding, Operation, type WaitingFor } from './operation'
 import { nameOperation } from './operation-name'
 import { givesUp } from './overdue-policy'
 import {

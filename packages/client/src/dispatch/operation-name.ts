@@ -7,7 +7,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import { publicStamp } from '../atomic/conditions'
-import type { Body } from './operation'
+import type { Body } from '../connection/request'
 
 /** The fate of an atomic operation whose answer was lost. */
 export interface OperationOutcome {

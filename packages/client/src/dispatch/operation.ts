@@ -13,6 +13,7 @@ import {
 import type { ClusterView } from '../connection/cluster-view'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
+import type { Body, OutgoingRequest } from '../connection/request'
 import type { CallTrace } from '../tracing/call-trace'
 import type { AnswerShape } from './answers'
 import type { SizedCall } from './byte-window'
@@ -24,21 +25,13 @@ import { Avoidance, type RoutableRequest } from './routing-policy'
 const CAUSES_MAX = 16
 
 /** One request of an operation to one node. */
-export class Attempt {
-  /**
-   * False until the request is written at the end of the turn; `id` and `sentMs` are not set
-   * before.
-   */
+export class Attempt implements OutgoingRequest {
   isSent = false
   id = 0
   sentMs = 0
-  /** The epoch of the cluster map by which the node was chosen. */
   epoch = 0
-  /** By this process's clock. The node drops the request if it has not begun it by then. */
   deadlineMs = 0
-  /** Whether the attempt no longer counts: an answer, or its absence, changes nothing. */
   isOver = false
-  /** See `OverdueAttempt`. */
   isOverdue = false
   silentAloneSinceMs = Number.POSITIVE_INFINITY
   /** The operation's next older attempt in flight. */
@@ -50,16 +43,6 @@ export class Attempt {
     readonly connection: NodeConnection,
   ) {}
 }
-
-/** What to send: the bytes of a GET or PUT, or the method and parameters of a control call. */
-export type Body =
-  | { readonly type: typeof MessageType.GET | typeof MessageType.PUT; readonly bytes: Buffer }
-  | {
-      readonly type: typeof MessageType.CALL
-      readonly method: ControlMethod
-      readonly params: unknown
-      readonly isOnce?: boolean
-    }
 
 /** Puts a request into a keyspace, whose id only the cluster map knows. */
 export interface Binding {
@@ -101,20 +84,8 @@ const CHANGING: ReadonlySet<ControlMethod> = new Set([
 const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
 /** Calls that a node holds until it has something to report. */
 const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
-/** Calls whose parameter `level` is their own consistency level. */
-const WITH_LEVEL: ReadonlySet<ControlMethod> = new Set([
-  'touch',
-  'items',
-  'collection-read',
-  'scan',
-  'scan-by-key',
-])
 /** The size that a control call is counted with. They are few and small. */
 const CALL_BYTES = 1024
-
-export function hasLevelParam(body: Body): boolean {
-  return body.type === MessageType.CALL && WITH_LEVEL.has(body.method)
-}
 
 export function asksForMap(body: Body): boolean {
   return body.type === MessageType.CALL && body.method === 'map'

@@ -1,7 +1,7 @@
 import { sleep } from '@cassiopeia/env'
 import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
-import type { CassioClient } from '../client'
 import type { ClientPorts } from '../options'
+import type { KeyCalls } from '../prefixed-client'
 
 /** What files need from the client's session. */
 export interface FileSession {
@@ -21,7 +21,7 @@ export class ClientFileStore implements FileStore {
   signal: AbortSignal | undefined
 
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: KeyCalls,
     private readonly session: FileSession,
   ) {}
 

@@ -10,7 +10,7 @@ import {
 } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { checkNames, progressOf, signalOf } from '../call-options'
-import type { CassioClient } from '../client'
+import type { KeyCalls } from '../prefixed-client'
 import { ClientFileStore, type FileSession } from './client-file-store'
 import { type FileStream, streamOf } from './file-stream'
 
@@ -89,7 +89,7 @@ const RANGE_NAMES = new Set(['start', 'end'])
 export class ClientFiles {
   /** @internal */
   constructor(
-    private readonly client: CassioClient,
+    private readonly client: KeyCalls,
     private readonly session: () => FileSession,
   ) {}
 

@@ -18,7 +18,7 @@ import {
   ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
-import type { Body } from '../dispatch/operation'
+import type { Body } from '../connection/request'
 import { StoredValue } from './stored-value'
 
 const NO_VALUE = Buffer.alloc(0)

@@ -12,7 +12,8 @@ import {
 import { KEYSPACE_LEVEL } from '../call-options'
 import type { ClusterView } from '../connection/cluster-view'
 import type { MapRefresher } from '../connection/map-refresher'
-import { type Binding, type Body, hasLevelParam, type Operation } from '../dispatch/operation'
+import { type Body, hasLevelParam } from '../connection/request'
+import type { Binding, Operation } from '../dispatch/operation'
 import { cellInKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 
 /**

@@ -1,10 +1,10 @@
 import { type Keyspace, keyspaceByName, MessageType } from '@cassiopeia/protocol'
 import { type CallOptions, KEYSPACE_LEVEL, signalOf, timeoutOf } from '../call-options'
 import type { KeyLocation } from '../connection/cluster-view'
+import type { Body } from '../connection/request'
 import { AnswerShape } from '../dispatch/answers'
 import { Caller } from '../dispatch/caller'
 import type { Submission } from '../dispatch/dispatcher'
-import type { Body } from '../dispatch/operation'
 import { KeyspaceBinding, routingHash } from './keyspace-binding'
 import { cellsWithoutKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 

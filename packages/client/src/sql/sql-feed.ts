@@ -9,9 +9,9 @@ import {
 } from '@cassiopeia/protocol'
 import type { PoolNode } from '../connection/pool-node'
 import { explainUnsupported } from '../failures'
-import type { SqlSubscribeOptions } from './sql'
 import { type SqlRequests, TRANSIENT_CODES } from './sql-requests'
 import { LiveQuery, type SqlSubscription, type SubscriptionOwner } from './sql-subscription'
+import type { SqlSubscribeOptions } from './sql-types'
 
 type Query = LiveQuery<unknown>
 

@@ -1,9 +1,9 @@
 import { CassioError, type PackedSql, type SqlStatement, unpackSql } from '@cassiopeia/protocol'
 import { signalOf } from '../call-options'
 import { abortedError } from '../failures'
-import type { SqlRow, SqlSubscribeOptions } from './sql'
 import { SqlResult } from './sql-result'
 import { rowMaker } from './sql-rows'
+import type { SqlRow, SqlSubscribeOptions } from './sql-types'
 
 /**
  * An event of a subscription: the whole result, or a change of one row. Changes have no position,

@@ -16,9 +16,9 @@ import { explainUnsupported } from '../failures'
 import type { ScanCaller } from '../keys/scan'
 import { clusterSource } from '../mirror/cluster-source'
 import { TIMEOUT_MS_MAX } from '../options'
-import type { Sqlite, SqlRow, SqlWrite } from './sql'
 import { rowMaker, statementOf, writeOf } from './sql-rows'
 import { LiveQuery, type SqlSubscription } from './sql-subscription'
+import type { Sqlite, SqlRow, SqlWrite } from './sql-types'
 
 /** Options of `sql.view`. */
 export interface SqlViewOptions extends Partial<SqlLimits> {

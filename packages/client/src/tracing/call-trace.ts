@@ -10,7 +10,7 @@ import {
   type TraceContext,
   withTracestate,
 } from '@cassiopeia/protocol'
-import type { Attempt } from '../dispatch/operation'
+import type { OutgoingRequest } from '../connection/request'
 import type { ClientSpan, ClientTracer } from './tracer'
 
 /** `SpanKind.CLIENT` and `SpanStatusCode.ERROR` of `@opentelemetry/api`. */
@@ -29,7 +29,7 @@ export class CallTrace {
   /** Undefined unless the call is sampled, and has not ended. */
   private context: TraceContext | undefined
   private requests = 0
-  private last: Attempt | undefined
+  private last: OutgoingRequest | undefined
 
   constructor(tracer: ClientTracer, name: string) {
     const attributes = { 'db.system.name': 'cassiopeia', 'db.operation.name': name }
@@ -47,7 +47,7 @@ export class CallTrace {
   }
 
   /** Call it right before a request of this call is written. */
-  onSend(attempt: Attempt, writer: FrameWriter): void {
+  onSend(attempt: OutgoingRequest, writer: FrameWriter): void {
     if (this.context === undefined) return
     this.requests += 1
     this.last = attempt

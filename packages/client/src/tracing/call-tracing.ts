@@ -1,7 +1,6 @@
 import { MessageType, REQUEST_TRACES_MAX, type SerialParams } from '@cassiopeia/protocol'
-import type { CassioClient } from '../client'
+import type { Body } from '../connection/request'
 import type { Dispatcher, Submission } from '../dispatch/dispatcher'
-import type { Body } from '../dispatch/operation'
 import { CallTrace } from './call-trace'
 import type { ClientTracer } from './tracer'
 
@@ -10,7 +9,7 @@ const TRACED_METHODS = [
   ...(['get', 'getEntry', 'has', 'ttl', 'set', 'del', 'touch'] as const),
   ...(['getMany', 'setMany', 'delMany', 'deletePrefix', 'deleteAll'] as const),
   ...(['increment', 'update', 'transaction', 'outcome'] as const),
-] satisfies (keyof CassioClient)[]
+]
 
 /** Requests that go on in the background. They would make a trace grow for ever. */
 const UNTRACED_REQUESTS: ReadonlySet<string> = new Set([
@@ -38,7 +37,7 @@ export class CallTracing {
   constructor(private readonly tracer: ClientTracer) {}
 
   /** Wraps the methods of this one client, so that those of others stay as they are. */
-  instrument(client: CassioClient): void {
+  instrument(client: Record<(typeof TRACED_METHODS)[number], unknown>): void {
     for (const name of TRACED_METHODS) {
       const value = (...args: unknown[]) => {
         // Looked up for each call, because programs and their tests may replace methods.

@@ -1,6 +1,6 @@
-import type { Collection } from '../large/collection'
 import { DataType } from '@cassiopeia/protocol'
 import { Items } from '../items'
+import type { Collection } from '../large/collection'
 import { ScoredItems } from '../scored-items'
 import { wholeValue } from './whole-value'
 

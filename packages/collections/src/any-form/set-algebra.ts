@@ -1,4 +1,7 @@
-import { KeySet } from '@cassiopeia/protocol'
+import type { RespReply as Reply } from '@cassiopeia/protocol'
+import { DataType, KeySet } from '@cassiopeia/protocol'
+import { ItemCollector } from '../item-collector'
+import { Items } from '../items'
 import {
   type Collection,
   inconsistent,
@@ -7,14 +10,10 @@ import {
   type Steps,
 } from '../large/collection'
 import type { CollectionPage, PageLimits } from '../large/collection-form'
-import type { RespReply as Reply } from '@cassiopeia/protocol'
-import { StringsReply } from '../large/strings-reply'
-import { ItemCollector } from '../item-collector'
-import { DataType } from '@cassiopeia/protocol'
-import { Items } from '../items'
 import { MemberTable, memberOf, NOTHING, sortKeyAfter } from '../large/member-table'
 import { ReadLimit } from '../large/read-limit'
 import { compareTexts, pause, runSteps, sortInSteps } from '../large/steps'
+import { StringsReply } from '../large/strings-reply'
 
 /**
  * Union, intersection and difference of sets in any form. An intersection reads its smallest set,

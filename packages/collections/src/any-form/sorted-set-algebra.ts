@@ -1,6 +1,5 @@
-import { ITEMS_TYPE_AT, KeyMap } from '@cassiopeia/protocol'
+import { DataType, ITEMS_TYPE_AT, KeyMap } from '@cassiopeia/protocol'
 import type { Collection, ScanInput, Steps } from '../large/collection'
-import { DataType } from '@cassiopeia/protocol'
 import { ReadLimit } from '../large/read-limit'
 import { largeSource, type Source } from '../large/sorted-set/sources'
 import { runSteps, sortInSteps } from '../large/steps'

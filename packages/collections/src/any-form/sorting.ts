@@ -1,11 +1,6 @@
-import { ITEMS_TYPE_AT } from '@cassiopeia/protocol'
-import {
-  type Collection,
-  PAGE_ELEMENTS_MAX,
-  type Steps,
-} from '../large/collection'
-import { DataType } from '@cassiopeia/protocol'
+import { DataType, ITEMS_TYPE_AT } from '@cassiopeia/protocol'
 import { Items, wrongType } from '../items'
+import { type Collection, PAGE_ELEMENTS_MAX, type Steps } from '../large/collection'
 import { ReadLimit } from '../large/read-limit'
 import { forEachMember } from '../large/set'
 import { compareTexts, pause, sortInSteps } from '../large/steps'

@@ -1,8 +1,4 @@
-import {
-  type Collection,
-  inconsistent,
-  type Steps,
-} from '../large/collection'
+import { type Collection, inconsistent, type Steps } from '../large/collection'
 import { formOf } from './forms'
 
 const NO_LIMITS = Object.freeze({ count: Infinity, bytes: Infinity })

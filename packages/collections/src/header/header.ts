@@ -12,7 +12,7 @@ import {
   stampText,
   writeLatin1,
 } from '@cassiopeia/protocol'
-import { type ElementChange, ChangeList, changeBytes } from './change-list'
+import { ChangeList, changeBytes, type ElementChange } from './change-list'
 import { Generation } from './generation'
 
 /** All fields of a header but its changes. */

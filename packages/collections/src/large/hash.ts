@@ -1,12 +1,12 @@
-import type { Collection, Element } from './collection'
 import type { RespReply as Reply } from '@cassiopeia/protocol'
-import { StringsReply } from './strings-reply'
 import { distinct } from '../arguments'
 import { floatSum, integerSum } from '../hash'
 import type { LongDouble } from '../long-double'
+import type { Collection, Element } from './collection'
 import { pickElements } from './member-picks'
 import { MemberTable, memberOf, valueOfField } from './member-table'
 import { ReadLimit } from './read-limit'
+import { StringsReply } from './strings-reply'
 
 /** Large hashes. The functions take and return what those of small hashes do. */
 

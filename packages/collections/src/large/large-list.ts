@@ -1,5 +1,5 @@
-import type { Collection } from './collection'
 import type { Side } from '../list'
+import type { Collection } from './collection'
 import {
   bytesOf,
   countOf,

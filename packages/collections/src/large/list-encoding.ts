@@ -1,6 +1,5 @@
-import { writeUint32 } from '@cassiopeia/protocol'
+import { copyOf, writeUint32 } from '@cassiopeia/protocol'
 import { inconsistent } from './collection'
-import { copyOf } from '@cassiopeia/protocol'
 import { ElementKind } from './element-names'
 
 /**

@@ -1,3 +1,4 @@
+import type { Span } from '../arguments'
 import {
   type Collection,
   inconsistent,
@@ -6,7 +7,6 @@ import {
   type Steps,
   valuesOf,
 } from './collection'
-import type { Span } from '../arguments'
 import { decodeNode, elementName, nodeName, type Part } from './list-encoding'
 
 /** From this many consecutive cells on, one range costs less than reading each by its name. */

@@ -1,6 +1,4 @@
-import type { Collection, Steps } from './collection'
 import type { RespReply as Reply } from '@cassiopeia/protocol'
-import { StringsReply } from './strings-reply'
 import { type Span, spanOf } from '../arguments'
 import {
   indexIn,
@@ -12,9 +10,11 @@ import {
   type Side,
   searchOf,
 } from '../list'
+import type { Collection, Steps } from './collection'
 import { LargeList } from './large-list'
 import type { Point } from './list-tree'
 import { ReadLimit } from './read-limit'
+import { StringsReply } from './strings-reply'
 
 /** The commands of `../list.ts` on a large list, which is never empty. */
 

@@ -1,13 +1,9 @@
 import { CassioError, DataType } from '@cassiopeia/protocol'
-import type { Collection, Element, Steps } from './collection'
-import type {
-  CollectionForm,
-  CollectionPage,
-  PageLimits,
-} from './collection-form'
 import { ItemCollector } from '../item-collector'
 import { fault, Items } from '../items'
 import { POSITIONS, type ScanPage, type ScanRequest, wantedOf } from '../scan-items'
+import type { Collection, Element, Steps } from './collection'
+import type { CollectionForm, CollectionPage, PageLimits } from './collection-form'
 import {
   MemberTable,
   memberOf,

@@ -1,7 +1,7 @@
 import { KeyMap } from '@cassiopeia/protocol'
-import type { Element, Steps } from './collection'
 import { pick, pickCounted, seededUnit, type Unit } from '../picks'
 import { POSITIONS } from '../scan-items'
+import type { Element, Steps } from './collection'
 import { type MemberTable, NOTHING, sizeOf, sortKeyAt } from './member-table'
 import { ReadLimit } from './read-limit'
 import { pause } from './steps'

@@ -1,3 +1,4 @@
+import { positionOf } from '../scan-items'
 import {
   type Collection,
   type Element,
@@ -8,7 +9,6 @@ import {
   type Steps,
   valuesOf,
 } from './collection'
-import { positionOf } from '../scan-items'
 import {
   dataIn,
   ElementKind,

@@ -1,10 +1,5 @@
 import { copyBytes, readUint48, writeUint48 } from '@cassiopeia/protocol'
-import {
-  type Collection,
-  inconsistent,
-  type Steps,
-  valuesOf,
-} from './collection'
+import { type Collection, inconsistent, type Steps, valuesOf } from './collection'
 
 /**
  * A B+ tree of records of one size, whose nodes are elements of a collection.

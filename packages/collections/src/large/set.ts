@@ -1,10 +1,10 @@
-import type { Collection, Steps } from './collection'
 import type { RespReply as Reply } from '@cassiopeia/protocol'
-import { StringsReply } from './strings-reply'
 import { distinct } from '../arguments'
+import type { Collection, Steps } from './collection'
 import { pickElements } from './member-picks'
 import { MemberTable, memberOf, NOTHING } from './member-table'
 import { ReadLimit } from './read-limit'
+import { StringsReply } from './strings-reply'
 
 /** Large sets. The functions take and return what those of small sets do. */
 

@@ -1,10 +1,5 @@
 import { invariant } from '@cassiopeia/protocol'
-import {
-  type Collection,
-  type ScanInput,
-  type Steps,
-  valuesOf,
-} from './collection'
+import { type Collection, type ScanInput, type Steps, valuesOf } from './collection'
 
 /** A step sorts a run of this many items, or merges eight times as many: about a millisecond. */
 const RUN_ITEMS = 1_024

@@ -1,4 +1,6 @@
 import { writeUint32 } from '@cassiopeia/protocol'
+import { ROUGH_STEP } from '../stream'
+import { ID_BYTES, readIdAt, type StreamId, writeId } from '../stream-id'
 import {
   type Collection,
   type Element,
@@ -10,8 +12,6 @@ import {
   type Steps,
 } from './collection'
 import { TIDY_ELEMENTS_MAX } from './collection-form'
-import { ROUGH_STEP } from '../stream'
-import { ID_BYTES, readIdAt, type StreamId, writeId } from '../stream-id'
 import { ElementKind } from './element-names'
 import { READ_BYTES_MAX } from './read-limit'
 import {

@@ -1,18 +1,6 @@
-import { CassioError, GROUPS_VERSION, ITEMS_VERSION } from '@cassiopeia/protocol'
-import {
-  type Collection,
-  nameAfter,
-  pageOf,
-  type Steps,
-} from './collection'
-import type {
-  CollectionForm,
-  CollectionPage,
-  PageLimits,
-} from './collection-form'
+import { CassioError, DataType, GROUPS_VERSION, ITEMS_VERSION } from '@cassiopeia/protocol'
 import { change } from '../change'
 import { ConsumerGroup } from '../consumer-group'
-import { DataType } from '@cassiopeia/protocol'
 import { fault, Items } from '../items'
 import { type Pending, RECORD_BYTES, readPending } from '../pending-entries'
 import { fieldsIn, headItem, StoredStream } from '../stored-stream'
@@ -27,6 +15,8 @@ import {
   type StreamId,
 } from '../stream-id'
 import type { Consumer } from '../stream-port'
+import { type Collection, nameAfter, pageOf, type Steps } from './collection'
+import type { CollectionForm, CollectionPage, PageLimits } from './collection-form'
 import { allOf, ElementKind, WHOLE_NAME_BYTES_MAX } from './element-names'
 import { LargeStream } from './stream'
 import { idIn } from './stream-entries'

@@ -1,15 +1,5 @@
 import { KeyMap, readUint32, readUint48, writeUint32, writeUint48 } from '@cassiopeia/protocol'
 import {
-  type Collection,
-  type Element,
-  forEachElement,
-  inconsistent,
-  PAGE_ELEMENTS_MAX,
-  type Steps,
-  valuesOf,
-} from './collection'
-import { TIDY_ELEMENTS_MAX } from './collection-form'
-import {
   ownerAt,
   type Pending,
   type PendingQuery,
@@ -21,6 +11,16 @@ import {
 import { fieldsIn, withFields } from '../stored-stream'
 import { ID_BYTES, idBytes, readIdAt, type StreamId, writeId } from '../stream-id'
 import type { Consumer, CountedConsumer, Group } from '../stream-port'
+import {
+  type Collection,
+  type Element,
+  forEachElement,
+  inconsistent,
+  PAGE_ELEMENTS_MAX,
+  type Steps,
+  valuesOf,
+} from './collection'
+import { TIDY_ELEMENTS_MAX } from './collection-form'
 import { ElementKind, shortName } from './element-names'
 import { ReadLimit } from './read-limit'
 import { EMPTY_ROOT, numberedName, RecordTree, type TreeShape, type TreeSpace } from './record-tree'

@@ -1,4 +1,7 @@
 import { readUint32, readUint48, writeUint32, writeUint48 } from '@cassiopeia/protocol'
+import { fieldsBytes, fieldsIn, headIn, headItem, withFields } from '../stored-stream'
+import { compareIds, ID_BYTES, ID_MIN, type StreamId } from '../stream-id'
+import type { EntryRange, Stream, StreamEdit, StreamEntry, StreamHead } from '../stream-port'
 import {
   type Collection,
   forEachElement,
@@ -7,9 +10,6 @@ import {
   type Steps,
   valuesOf,
 } from './collection'
-import { fieldsBytes, fieldsIn, headIn, headItem, withFields } from '../stored-stream'
-import { compareIds, ID_BYTES, ID_MIN, type StreamId } from '../stream-id'
-import type { EntryRange, Stream, StreamEdit, StreamEntry, StreamHead } from '../stream-port'
 import { allOf, ElementKind } from './element-names'
 import { ReadLimit } from './read-limit'
 import { numberedName } from './record-tree'

@@ -1,12 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { amount, chooseSeed } from '../../../../test/seed'
-import {
-  EMPTY_ROOT,
-  RecordTree,
-  readWeight,
-  writeWeight,
-} from '../../src/large/record-tree'
 import type { Collection, Steps } from '../../src/large/collection'
+import { EMPTY_ROOT, RecordTree, readWeight, writeWeight } from '../../src/large/record-tree'
 
 const seed = chooseSeed()
 const SHAPE = {

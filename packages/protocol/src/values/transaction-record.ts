@@ -41,7 +41,11 @@ type PackedWrite = readonly [Buffer, null | readonly [Buffer, ValueKind, number,
 
 const EMPTY: TransactionRecord = { barred: NEVER, transaction: NO_STAMP, writes: [] }
 
-export function decodeTransactionRecord({ value }: { readonly value: Pick<StoredValue, 'bytes'> | undefined }): TransactionRecord {
+export function decodeTransactionRecord({
+  value,
+}: {
+  readonly value: Pick<StoredValue, 'bytes'> | undefined
+}): TransactionRecord {
   if (value === undefined) return EMPTY
   const packed = unpack(value.bytes) as [Moment, StampText, PackedWrite[], Renewal?]
   const [barred, transaction, writes, renewal] = packed

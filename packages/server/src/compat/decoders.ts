@@ -1,5 +1,4 @@
-import { formOf } from '@cassiopeia/collections'
-import { Header } from '@cassiopeia/collections'
+import { formOf, Header } from '@cassiopeia/collections'
 import { decodeLeaseRecord, decodeTransactionRecord, keysOfSession } from '@cassiopeia/protocol'
 
 /** @deprecated Backups of 0.4.0 read cells with these decoders. Nothing else uses them. */

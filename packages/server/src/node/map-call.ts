@@ -1,5 +1,4 @@
 import { type Ports, within } from '@cassiopeia/env'
-import { PlacementTable } from '@cassiopeia/placement'
 import {
   type ClusterMap,
   encodeMapForClients,
@@ -9,6 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { MembersService } from '../cluster/members/members-service'
 import type { Membership } from '../cluster/topology/membership'
+import { localMap } from './compat/local-map'
 
 /** How long a node waits for the leader, and then for its map. A cut must not hold clients up. */
 const LATEST_WAIT_MS = 1_000
@@ -92,32 +92,4 @@ function tablesFor(tables: Tables, named: readonly string[]): Tables {
     return index === 0 || bytes <= TABLES_BYTES_MAX
   })
   return tables.filter((table) => kept.includes(table))
-}
-
-/**
- * The cluster as a client of an earlier release must see it: keyspace 0 in one datacenter. Such a
- * client sends requests to every member that it knows, so the other members are left out. A
- * datacenter without replicas of keyspace 0 passes its clients on to the home.
- */
-function localMap(map: ClusterMap, ownDatacenter: string): ClusterMap {
-  const { scheme, tables } = map
-  if (scheme === undefined) {
-    return { ...map, placement: narrowed(map.placement, map.replicationFactor) }
-  }
-  const { datacenter, factor } =
-    scheme.find((each) => each.datacenter === ownDatacenter) ?? scheme.find((each) => each.isHome)!
-  const table = tables?.find((each) => each.datacenter === datacenter)?.placement ?? map.placement
-  return {
-    ...map,
-    members: map.members.filter((member) => member.datacenter === datacenter),
-    replicationFactor: factor,
-    placement: narrowed(table, factor),
-  }
-}
-
-/** The encoded table with only the first `factor` slots of each partition. */
-function narrowed(placement: Buffer, factor: number): Buffer {
-  const table = PlacementTable.fromBytes(placement)
-  if (table.replicationFactor <= factor) return placement
-  return Buffer.from(table.firstSlots(factor).toBytes())
 }

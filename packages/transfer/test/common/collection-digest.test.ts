@@ -1,7 +1,7 @@
 import { CollectionDigest } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
-import { KeyedRandom } from '@cassiopeia/env'
 import { storedHash, storedList, storedSet } from '@cassiopeia/collections'
+import { KeyedRandom } from '@cassiopeia/env'
 import { chooseSeed } from '../../../../test/seed'
 import { formatEntry, readEntryLine } from '../../src/formats/lines'
 

@@ -1,6 +1,6 @@
 import { copyBytes } from '@cassiopeia/protocol'
-import { inconsistent } from '../collection'
 import type { ScoredMember } from '../../scored-items'
+import { inconsistent } from '../collection'
 
 /**
  * A member with its score in the order tree, or a change of one. The member is a part of `bytes`,

@@ -1,13 +1,9 @@
 import { CassioError, DataType } from '@cassiopeia/protocol'
-import type { Collection, Steps } from '../collection'
-import type {
-  CollectionForm,
-  CollectionPage,
-  PageLimits,
-} from '../collection-form'
 import { ItemCollector } from '../../item-collector'
 import { ScoredItems, scoredItem } from '../../scored-items'
 import { zadd } from '../../sorted-set'
+import type { Collection, Steps } from '../collection'
+import type { CollectionForm, CollectionPage, PageLimits } from '../collection-form'
 import {
   compareEntries,
   type Entry,

@@ -1,15 +1,11 @@
 import { formatScore } from '@cassiopeia/protocol'
-import {
-  type Collection,
-  inconsistent,
-  type Steps,
-} from '../collection'
-import { TIDY_ELEMENTS_MAX } from '../collection-form'
 import type { Span } from '../../arguments'
 import { seededUnit } from '../../picks'
 import { POSITIONS, type ScanPage, type ScanRequest, wantedOf } from '../../scan-items'
 import type { ScoredMember } from '../../scored-items'
 import type { MemberState, SortedMembers } from '../../sorted-members'
+import { type Collection, inconsistent, type Steps } from '../collection'
+import { TIDY_ELEMENTS_MAX } from '../collection-form'
 import { visitPage } from '../member-pages'
 import { MemberTable, memberOf, type TableState, valueOfField } from '../member-table'
 import { ITEM_BYTES, READ_BYTES_MAX, ReadLimit } from '../read-limit'

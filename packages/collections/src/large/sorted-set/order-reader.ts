@@ -1,10 +1,5 @@
-import {
-  type Collection,
-  inconsistent,
-  type Steps,
-  valuesOf,
-} from '../collection'
 import type { Span } from '../../arguments'
+import { type Collection, inconsistent, type Steps, valuesOf } from '../collection'
 import { pause } from '../steps'
 import { compareEntries, type Entry } from './entries'
 import { entriesIn, type Part, pageName, partOf, partsIn, type Subtree } from './order-tree'

@@ -1,6 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
-import type { Collection } from '../collection'
 import type { Span } from '../../arguments'
+import type { Collection } from '../collection'
 import {
   type Entry,
   encodeEntries,

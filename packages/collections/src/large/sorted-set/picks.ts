@@ -1,6 +1,6 @@
-import type { Steps } from '../collection'
 import { pickCounted, type Unit } from '../../picks'
 import type { ScoredMember } from '../../scored-items'
+import type { Steps } from '../collection'
 import { ReadLimit } from '../read-limit'
 import { pause, sortInSteps } from '../steps'
 import { scoredOf } from './entries'

@@ -1,11 +1,7 @@
 import { DataType } from '@cassiopeia/protocol'
-import {
-  type Collection,
-  inconsistent,
-  type Steps,
-} from '../collection'
 import { wrongType } from '../../items'
 import type { ScoredMember } from '../../scored-items'
+import { type Collection, inconsistent, type Steps } from '../collection'
 import { MemberTable, memberOf, NOTHING, sortKeyAfter } from '../member-table'
 import { scoredOf } from './entries'
 import { LargeSortedSet } from './large-sorted-set'

@@ -54,6 +54,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Span } from '../../base/telemetry/tracing'
 import { ClientAccount } from '../../base/transport/client-budget'
+import { mayHaveMirrors } from '../../base/transport/compat/releases'
 import type { Link, LinkOwner } from '../../base/transport/link'
 import type { Login } from '../../cluster/access/login'
 import { ConnectionSlot } from '../../cluster/access/user-quotas'
@@ -345,8 +346,7 @@ export class ClientSession implements LinkOwner, Requester {
       found = await collections.assemble(key, header, this.levelOf(id), this.lastDeadlineMs)
       // An earlier SDK gets an error that says what to do. But its mirror would repeat the read for
       // ever, and never be current. So the key must not be one that a mirror may follow.
-      // Mirrors came with 0.2.0, as did `knowsLeaving`.
-      const mayBeMirror = this.knowsLeaving && watches.isFollowed(key)
+      const mayBeMirror = mayHaveMirrors(this) && watches.isFollowed(key)
       if (found && !this.knowsOmitted && !mayBeMirror) checkNotOmitted(found.kind, found.bytes)
     } catch (error) {
       this.onFailed(id, error as Error)

@@ -1,10 +1,8 @@
+import type { Change, Collection, ScanPage, ScanRequest } from '@cassiopeia/collections'
+import { wrongType } from '@cassiopeia/collections'
 import { type DataType, ITEMS_TYPE_AT } from '@cassiopeia/protocol'
-import type { Collection } from '@cassiopeia/collections'
 import type { KeyOperation } from '../../services/keys/key-operation'
 import { parseScan } from './arguments/data-arguments'
-import type { Change } from '@cassiopeia/collections'
-import { wrongType } from '@cassiopeia/collections'
-import type { ScanPage, ScanRequest } from '@cassiopeia/collections'
 import { changing, dataOf, inBothForms, reading, scanning } from './key-command'
 import type { Reply } from './protocol/reply'
 

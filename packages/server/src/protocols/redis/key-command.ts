@@ -1,3 +1,5 @@
+import type { Change, Collection, ScanPage, ScanRequest } from '@cassiopeia/collections'
+import { wrongType } from '@cassiopeia/collections'
 import {
   type ConsistencyCode,
   ConsistencyLevel,
@@ -8,15 +10,11 @@ import {
   type StoredValue,
   ValueKind,
 } from '@cassiopeia/protocol'
-import type { Collection } from '@cassiopeia/collections'
 import type { FoundCollection, FoundValue, KeyOperation } from '../../services/keys/key-operation'
 import type { UpdateOptions } from '../../services/keys/key-service'
 import { KEY } from './arguments/command-arguments'
 import { parseCursor, parseScan } from './arguments/data-arguments'
 import type { CommandSpec } from './command'
-import type { Change } from '@cassiopeia/collections'
-import { wrongType } from '@cassiopeia/collections'
-import type { ScanPage, ScanRequest } from '@cassiopeia/collections'
 import { changeKey, forwarderFor } from './forwarding'
 import { isLong } from './protocol/long-reply'
 import { Encoded, type Reply } from './protocol/reply'

@@ -1,8 +1,7 @@
+import { parseInteger, refusal } from '@cassiopeia/protocol'
 import type { AtomicKeys } from '../../services/keys/transaction-keys'
 import { type Caller, type Command, type CommandSpec, planOn } from './command'
 import { forwarderFor } from './forwarding'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal } from '@cassiopeia/protocol'
 import type { Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf } from './protocol/reply-errors'
 

@@ -1,6 +1,7 @@
 import { type Ports, sleep } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
+import { runsForwardedCommands } from '../../base/transport/compat/releases'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Visit } from '../../replication/paxos/home/home'
 import { changedIn } from '../../replication/paxos/home/home-call'
@@ -46,9 +47,7 @@ export class OtherNodes {
     const { keys, deadlineMs } = visit
     const leader = home?.leaderFor(keys)
     const node = this.passesOn ? (leader ?? serial.meetingNodeFor(visit)) : undefined
-    // Nodes of an earlier release lack some commands, functions for scripts, and clients'
-    // transactions.
-    if (node?.knowsGroups !== true) return undefined
+    if (node === undefined || !runsForwardedCommands(node)) return undefined
     if (!node.hasBudgetFor(bytes)) return undefined
     if (deadlineMs - this.nowMs() < 1) return undefined
     const call = () => this.calls.call(node, method, params, Math.max(1, deadlineMs - this.nowMs()))

@@ -1,6 +1,6 @@
+import { refusal, shown, wrongCount } from '@cassiopeia/protocol'
 import type { CommandArgument } from './arguments/command-arguments'
 import { syntaxOf } from './arguments/command-arguments'
-import { refusal, shown, wrongCount } from '@cassiopeia/protocol'
 import { type Reply, Status } from './protocol/reply'
 import type { RespSession } from './resp-session'
 

@@ -2,7 +2,9 @@ import {
   CassioError,
   type ConsistencyCode,
   invariant,
+  ownRefusal,
   type Permissions,
+  refusal,
 } from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
@@ -13,7 +15,6 @@ import type { Command } from './command'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, type MultiKeyOperation, operationOf } from './multi-key-command'
-import { ownRefusal, refusal } from '@cassiopeia/protocol'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'

@@ -1,5 +1,5 @@
-import { decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
 import { wrongType } from '@cassiopeia/collections'
+import { decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
 
 /**
  * Converts a stored value to what Redis clients see. Text and bytes stay as they are, anything else

@@ -1,3 +1,4 @@
+import type { HeaderValue } from '@cassiopeia/collections'
 import {
   CassioError,
   type ClusterMap,
@@ -14,7 +15,6 @@ import {
   noKeyspaceError,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { HeaderValue } from '@cassiopeia/collections'
 
 /**
  * Whether a keyspace is still the one that a client has chosen. A client finds an id by a name or a

@@ -1,11 +1,9 @@
+import type { Element, Generation, NameRange } from '@cassiopeia/collections'
 import { type ConsistencyCode, invariant, KeyMap } from '@cassiopeia/protocol'
 import type { PartitionAccess, SliceAnswer, SliceRange } from '../replica/slice'
-import type { Element } from '@cassiopeia/collections'
-import type { Generation } from '@cassiopeia/collections'
 import { KeptReads } from './kept-reads'
 import { KnownElements, type StoredPage } from './known-elements'
 import { elementsIn, nameIn, type OwnCells, valueIn } from './own-cells'
-import type { NameRange } from '@cassiopeia/collections'
 
 /** Where the cells of a generation are read. */
 export interface CellSource {

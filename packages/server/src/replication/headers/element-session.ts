@@ -1,3 +1,5 @@
+import type { Generation } from '@cassiopeia/collections'
+import { ChangeList, Header, HeaderValue } from '@cassiopeia/collections'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -13,10 +15,7 @@ import {
   stampText,
   stampTextMs,
 } from '@cassiopeia/protocol'
-import { ChangeList } from '@cassiopeia/collections'
 import { type CellSource, ElementReader } from './element-reader'
-import type { Generation } from '@cassiopeia/collections'
-import { Header, HeaderValue } from '@cassiopeia/collections'
 import type { KnownElements } from './known-elements'
 import { LongScans, type ScanPorts } from './long-scans'
 import { type Lineage, OpenCollection } from './open-collection'

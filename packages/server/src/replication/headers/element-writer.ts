@@ -1,10 +1,9 @@
+import type { ElementChange, Header } from '@cassiopeia/collections'
+import { cellBytesOf, type Generation } from '@cassiopeia/collections'
 import { sleep, type Timer, type Timers } from '@cassiopeia/env'
 import { type CassioError, ConsistencyLevel, KeyMap, type StampText } from '@cassiopeia/protocol'
 import type { PartitionAccess } from '../replica/slice'
-import type { ElementChange } from '@cassiopeia/collections'
-import { cellBytesOf, type Generation } from '@cassiopeia/collections'
 import type { GenerationMemory } from './generation-memory'
-import type { Header } from '@cassiopeia/collections'
 
 export interface ElementWriterParts {
   readonly memory: GenerationMemory
@@ -162,7 +161,10 @@ export class ElementWriter {
   }
 }
 
-function* mutationsOf(changes: readonly ElementChange[], bytesMax: number): Generator<readonly ElementChange[]> {
+function* mutationsOf(
+  changes: readonly ElementChange[],
+  bytesMax: number,
+): Generator<readonly ElementChange[]> {
   let [from, bytes] = [0, 0]
   for (let i = 0; i < changes.length; i += 1) {
     const size = cellBytesOf(changes[i]!.name, changes[i]!.value)

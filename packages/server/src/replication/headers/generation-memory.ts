@@ -1,7 +1,5 @@
+import type { ElementChange, Generation, Header } from '@cassiopeia/collections'
 import { invariant, type StampText } from '@cassiopeia/protocol'
-import type { ElementChange } from '@cassiopeia/collections'
-import type { Generation } from '@cassiopeia/collections'
-import type { Header } from '@cassiopeia/collections'
 import { KnownElements } from './known-elements'
 
 /** This node's knowledge of one generation. */

@@ -1,7 +1,7 @@
-import { KeyMap } from '@cassiopeia/protocol'
-import { bytesOf } from '@cassiopeia/collections'
-import type { StoredPage } from './known-elements'
 import type { NameRange } from '@cassiopeia/collections'
+import { bytesOf } from '@cassiopeia/collections'
+import { KeyMap } from '@cassiopeia/protocol'
+import type { StoredPage } from './known-elements'
 
 /** Shorter pages and values are cheap to read again. */
 const PAGE_ELEMENTS_MIN = 32

@@ -1,7 +1,6 @@
-import { KeyMap } from '@cassiopeia/protocol'
-import type { ElementChange } from '@cassiopeia/collections'
-import type { Element } from '@cassiopeia/collections'
+import type { Element, ElementChange } from '@cassiopeia/collections'
 import { type NameRange, SortedNames } from '@cassiopeia/collections'
+import { KeyMap } from '@cassiopeia/protocol'
 
 /** The first elements of a range, as cells have them. */
 export interface StoredPage {

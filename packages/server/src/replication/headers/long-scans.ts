@@ -1,6 +1,12 @@
+import {
+  bytesOf,
+  type Element,
+  type ScanInput,
+  type ScanRead,
+  type Steps,
+} from '@cassiopeia/collections'
 import { type ConcurrencyLimit, nextTurn, type Timers } from '@cassiopeia/env'
 import { CassioError, DATA_TYPE_BYTES_MAX, sha256Hex, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
-import { bytesOf, type Element, type ScanInput, type ScanRead, type Steps } from '@cassiopeia/collections'
 import { ElementReader } from './element-reader'
 import { OpenCollection, type ScanInputs } from './open-collection'
 

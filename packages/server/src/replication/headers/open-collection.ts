@@ -1,3 +1,15 @@
+import type { ChangeList, Generation, NameRange } from '@cassiopeia/collections'
+import {
+  bytesOf,
+  type Collection,
+  type Element,
+  type ElementRange,
+  Header,
+  type HeaderFields,
+  HeaderValue,
+  type ScanInput,
+  type Steps,
+} from '@cassiopeia/collections'
 import {
   CassioError,
   invariant,
@@ -5,20 +17,8 @@ import {
   sha256Hex,
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
-import type { ChangeList } from '@cassiopeia/collections'
-import {
-  bytesOf,
-  type Collection,
-  type Element,
-  type ElementRange,
-  type ScanInput,
-  type Steps,
-} from '@cassiopeia/collections'
 import { type ElementReader, rangeBeyond } from './element-reader'
-import type { Generation } from '@cassiopeia/collections'
-import { Header, type HeaderFields, HeaderValue } from '@cassiopeia/collections'
 import { PAGE_BYTES_MAX, type StoredPage } from './known-elements'
-import type { NameRange } from '@cassiopeia/collections'
 
 /**
  * A header lists at most this many bytes of changes. The rest of a cell is for its other fields.

@@ -1,3 +1,5 @@
+import type { Element } from '@cassiopeia/collections'
+import { ELEMENT_NAME_AT } from '@cassiopeia/collections'
 import {
   CELL_HEADER_BYTES,
   cellKeyLength,
@@ -7,8 +9,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore, RangePage, RangeSink, ReadSink } from '@cassiopeia/storage'
 import type { SlicePage, SliceRange } from '../replica/slice'
-import type { Element } from '@cassiopeia/collections'
-import { ELEMENT_NAME_AT } from '@cassiopeia/collections'
 import { PAGE_BYTES_MAX } from './known-elements'
 
 /** Reads this node's replica in the current turn of the event loop. It returns copies. */

@@ -1,6 +1,6 @@
+import type { Header } from '@cassiopeia/collections'
 import { CELL_STAMP_AT, cellValue, keyHash, stampMs } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
-import type { Header } from '@cassiopeia/collections'
 
 export interface HeaderOutside {
   readonly key: Buffer

@@ -1,4 +1,5 @@
 import { invariant } from '@cassiopeia/protocol'
+import { WholeComparison } from './compat/whole-comparison'
 import { MovedDifferences } from './moved-differences'
 import { MovedPromises } from './moved-promises'
 import { PagedComparison } from './paged-comparison'
@@ -7,7 +8,6 @@ import type { Participant, RepairPeer } from './repair-calls'
 import type { RepairLimits } from './repair-limits'
 import { type Comparison, DAMAGED, Roster, type Work } from './roster'
 import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan'
-import { WholeComparison } from './whole-comparison'
 
 /** Partitions that still differ are compared this many times in one session. */
 const PASSES_MAX = 4

@@ -15,10 +15,10 @@ import {
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Counters } from '../../base/common/counters'
 import { AtomicShare } from './atomic-share'
+import type { ReservedKeys } from './compat/reserved-keys'
 import { copyOfStamp, keepsOut, type OpenPromise, Promises } from './promises'
 import type { PurgeRecord } from './purge-record'
 import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
-import type { ReservedKeys } from './reserved-keys'
 
 /** Observes writes for the watches in `watch/`. */
 export interface WriteObserver {

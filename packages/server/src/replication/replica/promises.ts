@@ -1,8 +1,8 @@
-import { copyOf } from '@cassiopeia/protocol'
 import {
   CELL_STAMP_AT,
   cellKey,
   compareStamps,
+  copyOf,
   invariant,
   isSerial,
   readUint32,

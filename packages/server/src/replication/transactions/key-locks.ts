@@ -1,15 +1,16 @@
 import { sleep, type Timers } from '@cassiopeia/env'
 import {
   BoundedMap,
+  decodeTransactionRecord,
   invariant,
   type KeyLock,
+  type KeyWrite,
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
 import { barring, renewalsOf } from './transaction-record'
-import { decodeTransactionRecord, type KeyWrite } from '@cassiopeia/protocol'
 import { nameOf, type SeenKey } from './transaction-view'
 
 /**
@@ -202,7 +203,10 @@ export class KeyLocks {
     // The record has gone with its keyspace, so the transaction has written to no other one.
     if (serial.isPurged(recordKey)) return this.unlock(key, transaction, undefined)
     const untilMs = time.refresh() + ATTEMPT_MS
-    const renewals = renewalsOf(decodeTransactionRecord(await serial.read(recordKey, untilMs)), transaction)
+    const renewals = renewalsOf(
+      decodeTransactionRecord(await serial.read(recordKey, untilMs)),
+      transaction,
+    )
     if (renewals > noticed.renewals) {
       noticed.renewals = renewals
       noticed.sinceMs = time.refresh()

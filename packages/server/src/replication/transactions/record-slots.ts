@@ -1,9 +1,20 @@
 import type { Timer, Timers } from '@cassiopeia/env'
-import { CassioError, invariant } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  decodeTransactionRecord,
+  invariant,
+  type KeyWrite,
+} from '@cassiopeia/protocol'
 import type { KeyState } from '../paxos/operations/advance'
 import type { SerialService } from '../paxos/serial-service'
-import { committing, emptying, isBarred, recordKeyOf, renewing, writesBytes } from './transaction-record'
-import { decodeTransactionRecord, type KeyWrite } from '@cassiopeia/protocol'
+import {
+  committing,
+  emptying,
+  isBarred,
+  recordKeyOf,
+  renewing,
+  writesBytes,
+} from './transaction-record'
 
 /** A node commits at most this many transactions with several keys at a time in a keyspace. */
 const SLOTS_MAX = 1_024
@@ -110,7 +121,10 @@ export class RecordSlots {
    * @throws CassioError.
    */
   async hasKeptLocks({ key }: RecordSlot, transaction: string, deadlineMs: number) {
-    return !isBarred(decodeTransactionRecord(await this.parts.serial.read(key, deadlineMs)), transaction)
+    return !isBarred(
+      decodeTransactionRecord(await this.parts.serial.read(key, deadlineMs)),
+      transaction,
+    )
   }
 
   /** Asks other nodes to wait longer for a transaction's locks. @throws CassioError. */

@@ -1,10 +1,10 @@
 import {
-  invariant,
-  keyspacePrefix,
-  momentOf,
   decodeTransactionRecord,
   encodeTransactionRecord,
+  invariant,
   type KeyWrite,
+  keyspacePrefix,
+  momentOf,
   RECORD_KEY_PREFIX,
   type StampText,
   type TransactionRecord,
@@ -51,7 +51,10 @@ export function committing(transaction: StampText, writes: readonly KeyWrite[]) 
     const record = decodeTransactionRecord(keyState)
     if (record.transaction === transaction) return { result: true }
     if (isBarred(record, transaction)) return { result: false }
-    return { next: encodeTransactionRecord({ barred: record.barred, transaction, writes }), result: true }
+    return {
+      next: encodeTransactionRecord({ barred: record.barred, transaction, writes }),
+      result: true,
+    }
   }
 }
 
@@ -64,7 +67,10 @@ export function barring(transaction: StampText) {
     const record = decodeTransactionRecord(keyState)
     if (record.transaction === transaction) return { result: record.writes }
     if (isBarred(record, transaction)) return { result: undefined }
-    return { next: encodeTransactionRecord({ ...record, barred: momentOf(transaction) }), result: undefined }
+    return {
+      next: encodeTransactionRecord({ ...record, barred: momentOf(transaction) }),
+      result: undefined,
+    }
   }
 }
 

@@ -1,3 +1,4 @@
+import { valueBytesOf } from '@cassiopeia/collections'
 import type { Tuning } from '@cassiopeia/env'
 import {
   CassioError,
@@ -9,7 +10,6 @@ import {
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../headers/element-session'
-import { valueBytesOf } from '@cassiopeia/collections'
 import type { KeyState } from '../paxos/operations/advance'
 
 /** The state of a key, as a transaction reads it. */

@@ -1,4 +1,5 @@
 import { type Random, sleep, type Timers, type Tuning, tuningOf, within } from '@cassiopeia/env'
+import type { KeyWrite } from '@cassiopeia/protocol'
 import {
   CassioError,
   invariant,
@@ -23,7 +24,6 @@ import {
   RecordSlots,
   type RecordSlotsParts,
 } from './record-slots'
-import type { KeyWrite } from '@cassiopeia/protocol'
 import {
   nameOf,
   READ_BYTES_MAX,

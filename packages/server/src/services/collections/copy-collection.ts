@@ -1,6 +1,5 @@
+import type { Collection, CollectionForm, PageLimits, Steps } from '@cassiopeia/collections'
 import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
-import type { Collection, Steps } from '@cassiopeia/collections'
-import type { CollectionForm, PageLimits } from '@cassiopeia/collections'
 import type { FoundValue } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 import type { AtomicKeys } from '../keys/transaction-keys'

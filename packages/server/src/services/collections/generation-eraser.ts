@@ -1,3 +1,4 @@
+import { nameAfter } from '@cassiopeia/collections'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -14,7 +15,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
-import { nameAfter } from '@cassiopeia/collections'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { MUTATION_BYTES_MAX, type PartitionAccess } from '../../replication/replica/slice'
 import { elementKeysOf, firstKeyOf, type GenerationPrefix, markKeyOf } from './generation-keys'

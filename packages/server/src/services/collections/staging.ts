@@ -1,3 +1,4 @@
+import { headerOf } from '@cassiopeia/collections'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -10,7 +11,6 @@ import {
   sha256Hex,
   tokenOfPartition,
 } from '@cassiopeia/protocol'
-import { headerOf } from '@cassiopeia/collections'
 import type { FoundCollection, FoundValue } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 import type { AtomicKeys } from '../keys/transaction-keys'

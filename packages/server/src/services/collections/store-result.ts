@@ -1,5 +1,5 @@
-import { DEFAULT_EXPIRY } from '@cassiopeia/protocol'
 import type { CollectionPage } from '@cassiopeia/collections'
+import { DEFAULT_EXPIRY } from '@cassiopeia/protocol'
 import type { TransactionKeys } from '../keys/transaction-keys'
 import {
   inAttempts,

@@ -1,5 +1,5 @@
-import { ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
 import { Header } from '@cassiopeia/collections'
+import { ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
 import type { Headers } from '../../replication/headers/headers'
 import type { KeyOperation } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'

@@ -16,8 +16,8 @@ import {
   stampMs,
 } from '@cassiopeia/protocol'
 import { type ScanRange, type StorePin, Visit } from '@cassiopeia/storage'
+import { isLeftover } from '../../replication/replica/compat/reserved-keys'
 import { encodeEnds } from '../../replication/replica/page-reader'
-import { isLeftover } from '../../replication/replica/reserved-keys'
 
 /** A page ends after it has left out this many cells, so that an increment's pages come in time. */
 export const SKIPPED_CELLS_MAX = 200_000

@@ -1,5 +1,5 @@
-import { NEVER, type StoredValue } from '@cassiopeia/protocol'
 import { valueBytesOf } from '@cassiopeia/collections'
+import { NEVER, type StoredValue } from '@cassiopeia/protocol'
 import type { Task } from '../../replication/paxos/operations/advance'
 
 /**

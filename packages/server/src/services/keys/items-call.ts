@@ -1,3 +1,4 @@
+import type { CollectionForms } from '@cassiopeia/collections'
 import {
   CassioError,
   type CollectionSize,
@@ -18,7 +19,6 @@ import {
 } from '@cassiopeia/protocol'
 import { parseKey } from '../../replication/coordinator/explainer'
 import { PAGE_BYTES_MAX } from '../../replication/replica/page-reader'
-import type { CollectionForms } from '@cassiopeia/collections'
 import type { FoundValue } from './key-operation'
 import type { KeyService } from './key-service'
 

@@ -1,7 +1,6 @@
+import type { Collection, Header } from '@cassiopeia/collections'
 import { HEADER_KIND, type StoredValue } from '@cassiopeia/protocol'
-import type { Collection } from '@cassiopeia/collections'
 import type { ElementSession } from '../../replication/headers/element-session'
-import type { Header } from '@cassiopeia/collections'
 import type { KeyState } from '../../replication/paxos/operations/advance'
 
 type FoundState = Pick<KeyState, 'value' | 'changed'>

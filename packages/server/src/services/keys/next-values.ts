@@ -1,3 +1,5 @@
+import type { CollectionForms } from '@cassiopeia/collections'
+import { HeaderValue, headerOf } from '@cassiopeia/collections'
 import {
   checkSizes,
   DEFAULT_EXPIRY,
@@ -11,10 +13,8 @@ import {
 } from '@cassiopeia/protocol'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { ElementSession } from '../../replication/headers/element-session'
-import { HeaderValue, headerOf } from '@cassiopeia/collections'
 import type { KeyCommand } from '../../replication/paxos/operations/commands'
 import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
-import type { CollectionForms } from '@cassiopeia/collections'
 import type { FoundValue } from './key-operation'
 
 /**

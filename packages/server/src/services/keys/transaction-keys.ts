@@ -1,3 +1,4 @@
+import { firstCellValue, type Generation, headerOf } from '@cassiopeia/collections'
 import {
   CassioError,
   checkSizes,
@@ -9,8 +10,6 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import { firstCellValue, type Generation } from '@cassiopeia/collections'
-import { headerOf } from '@cassiopeia/collections'
 import { nameOf, type TransactionView } from '../../replication/transactions/transaction-view'
 import {
   type FoundCollection,

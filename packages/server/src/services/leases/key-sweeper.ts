@@ -1,12 +1,17 @@
 import type { Timers } from '@cassiopeia/env'
-import { KEY_BYTES_MAX, type Moment } from '@cassiopeia/protocol'
+import {
+  isFence,
+  KEY_BYTES_MAX,
+  keysOfSession,
+  type LeaseSession,
+  type Moment,
+} from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { PeerInterface } from '../../cluster/topology/peer-interface'
 import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { FenceRules } from './fence-rules'
-import { isFence, keysOfSession, type LeaseSession } from '@cassiopeia/protocol'
 import type { LeaseStore } from './lease-store'
 
 /** The time limit of each key. It includes the work on the other keys of its wave. */

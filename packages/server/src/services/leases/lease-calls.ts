@@ -2,10 +2,14 @@ import { type ConcurrencyLimit, forEachLimited, sleep, type Timers } from '@cass
 import {
   CassioError,
   ConsistencyLevel,
+  decodeLeaseRecord,
   isLocalLevel,
+  keysOfSession,
   LEASE_CALL_MS_MAX,
   LEASE_KEYS_MAX,
   type LeaseMethod,
+  type LeaseRecord,
+  type LeaseSession,
   type LeaseSessionParams,
   type LeasesAnswer,
   type LeasesParams,
@@ -40,8 +44,16 @@ import {
 } from './lease-checks'
 import { type HomeCall, isAtHome, type LeaseForwarder } from './lease-forwarder'
 import type { LeaseLimit } from './lease-limit'
-import { decodeLeaseRecord, keysOfSession, type LeaseRecord, type LeaseSession } from '@cassiopeia/protocol'
-import { heldSession, holderOf, IN_USE_KEY, keyCountOf, withEnded, withKeys, withNewSession, withSession } from './lease-record'
+import {
+  heldSession,
+  holderOf,
+  IN_USE_KEY,
+  keyCountOf,
+  withEnded,
+  withKeys,
+  withNewSession,
+  withSession,
+} from './lease-record'
 import { bytesValue, type LeaseStore } from './lease-store'
 
 /** At most this many keys are written at a time by one call. */

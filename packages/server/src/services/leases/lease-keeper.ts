@@ -1,12 +1,16 @@
 import type { Logger, Random, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
 import { ConcurrencyLimit } from '@cassiopeia/env'
-import { LEASE_CALL_MS_MAX, type Moment, type StampText } from '@cassiopeia/protocol'
+import {
+  LEASE_CALL_MS_MAX,
+  type LeaseRecord,
+  type Moment,
+  type StampText,
+} from '@cassiopeia/protocol'
 import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { KeySweeper } from './key-sweeper'
 import { LeaseExpiry, type Liveness } from './lease-expiry'
 import type { LeaseLimit } from './lease-limit'
 import { keyCountOf, LEADER_KEY, STANDBY_KEY, withEnded } from './lease-record'
-import { type LeaseRecord } from '@cassiopeia/protocol'
 import { bytesValue, type LeaseStore, RecordFinder } from './lease-store'
 
 export interface LeaseKeeperPorts {

@@ -1,11 +1,11 @@
 import {
   KeyMap,
+  keysOfSession,
   LEASE_HOLDER_DIGITS,
   LEASE_KEY_PREFIX,
-  type Moment,
-  keysOfSession,
   type LeaseRecord,
   type LeaseSession,
+  type Moment,
   packSessionKeys,
   withoutKeyspace,
 } from '@cassiopeia/protocol'

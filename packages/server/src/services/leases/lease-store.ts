@@ -6,8 +6,11 @@ import {
   cellKey,
   cellSize,
   cellValue,
+  decodeLeaseRecord,
+  encodeLeaseRecord,
   FeatureLevel,
   inKeyspace,
+  type LeaseRecord,
   type Moment,
   type PackedScanPage,
   type ScanCursor,
@@ -20,7 +23,6 @@ import {
 import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { NodeContext } from '../keys/node-context'
-import { decodeLeaseRecord, encodeLeaseRecord, type LeaseRecord } from '@cassiopeia/protocol'
 import { heartbeatKeyOf, heldSession, NOTICE_KEYS, nameIn, recordKeyOf } from './lease-record'
 
 /** A record that a scan has found. `bytes` is empty if only keys were asked for. */
@@ -70,7 +72,9 @@ export class LeaseStore {
   }
 
   async read(name: string, deadlineMs: number): Promise<LeaseRecord> {
-    return decodeLeaseRecord((await this.serial.read(this.recordKey(name), deadlineMs)).value?.bytes)
+    return decodeLeaseRecord(
+      (await this.serial.read(this.recordKey(name), deadlineMs)).value?.bytes,
+    )
   }
 
   /**

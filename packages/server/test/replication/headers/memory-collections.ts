@@ -1,32 +1,33 @@
-import { { ConcurrencyLimit } } from '@cassiopeia/env'
-import { {
-  cellKey } from '@cassiopeia/protocol'
-import { HEADER_KIND } from '@cassiopeia/protocol'
-import { isTombstone } from '@cassiopeia/protocol'
-import { NO_STAMP } from '@cassiopeia/protocol'
-import { type StoredValue } from '@cassiopeia/protocol'
-import { VALUE_BYTES_DEFAULT } from '@cassiopeia/protocol'
-import { } } from '@cassiopeia/protocol'
-import { { formOf } } from '@cassiopeia/collections'
-import { { KeyspaceRules } } from '../../../src/replication/coordinator/keyspace-rules'
-import { { ChangeList } } from '@cassiopeia/collections'
-import { type { Collection } } from '@cassiopeia/collections'
-import { { ElementSession } from '../../../src/replication/headers/element-session'
-import { type SessionHost } } from '../../../src/replication/headers/element-session'
-import { { Generation } } from '@cassiopeia/collections'
-import { { Header } from '@cassiopeia/collections'
-import { headerOf } } from '@cassiopeia/collections'
-import { { LONG_SCANS_MAX } from '../../../src/replication/headers/long-scans'
-import { SHORT_SCAN_ELEMENTS } } from '../../../src/replication/headers/long-scans'
-import { { LISTED_BYTES_MAX } } from '../../../src/replication/headers/open-collection'
-import { type { OwnCells } } from '../../../src/replication/headers/own-cells'
-import { { SortedNames } } from '@cassiopeia/collections'
-import { type { SliceRange } } from '../../../src/replication/replica/slice'
-import { { TransactionView } } from '../../../src/replication/transactions/transaction-view'
-import { type { CollectionForms } } from '@cassiopeia/collections'
-import { type { KeyOperation } } from '../../../src/services/keys/key-operation'
-import { { NextValues } } from '../../../src/services/keys/next-values'
-import { { TransactionKeys } } from '../../../src/services/keys/transaction-keys'
+import {
+  ChangeList,
+  type Collection,
+  type CollectionForms,
+  formOf,
+  Generation,
+  Header,
+  headerOf,
+  SortedNames,
+} from '@cassiopeia/collections'
+import { ConcurrencyLimit } from '@cassiopeia/env'
+import {
+  cellKey,
+  HEADER_KIND,
+  isTombstone,
+  NO_STAMP,
+  type StoredValue,
+  VALUE_BYTES_DEFAULT,
+} from '@cassiopeia/protocol'
+import { KeyspaceRules } from '../../../src/replication/coordinator/keyspace-rules'
+import type { SessionHost } from '../../../src/replication/headers/element-session'
+import { ElementSession } from '../../../src/replication/headers/element-session'
+import { LONG_SCANS_MAX, SHORT_SCAN_ELEMENTS } from '../../../src/replication/headers/long-scans'
+import { LISTED_BYTES_MAX } from '../../../src/replication/headers/open-collection'
+import type { OwnCells } from '../../../src/replication/headers/own-cells'
+import type { SliceRange } from '../../../src/replication/replica/slice'
+import { TransactionView } from '../../../src/replication/transactions/transaction-view'
+import type { KeyOperation } from '../../../src/services/keys/key-operation'
+import { NextValues } from '../../../src/services/keys/next-values'
+import { TransactionKeys } from '../../../src/services/keys/transaction-keys'
 
 export interface MemoryCollectionsOptions {
   /**

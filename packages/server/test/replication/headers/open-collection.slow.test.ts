@@ -1,9 +1,8 @@
+import { type Collection, forEachElement, Header } from '@cassiopeia/collections'
 import { KeyedRandom } from '@cassiopeia/env'
 import { ValueKind } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
 import { byTier } from '../../../../../test/tiers'
-import { type Collection, forEachElement } from '@cassiopeia/collections'
-import { Header } from '@cassiopeia/collections'
 import type { TransactionKeys } from '../../../src/services/keys/transaction-keys'
 import { MemoryCollections, type MemoryCollectionsOptions } from './memory-collections'
 

@@ -1,7 +1,7 @@
+import { listedBytesOf } from '@cassiopeia/collections'
 import { sleep, type Timers } from '@cassiopeia/env'
 import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
 import { byTier } from '../../../../../test/tiers'
-import { listedBytesOf } from '@cassiopeia/collections'
 import type { SerialService } from '../../../src/replication/paxos/serial-service'
 import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'

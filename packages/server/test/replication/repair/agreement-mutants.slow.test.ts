@@ -2,6 +2,7 @@ import { cellWithoutValue, type RepairBegin, WriteMode } from '@cassiopeia/proto
 import type { DigestPageRequest } from '@cassiopeia/storage'
 import { DigestBuilder } from '../../../../storage/src/digest/digest-builder'
 import { PageBuilder } from '../../../../storage/src/digest/page-builder'
+import { WholeComparison } from '../../../src/replication/repair/compat/whole-comparison'
 import {
   type LocalRepairParts,
   LocalRepairPeer,
@@ -10,7 +11,6 @@ import { PairedCopy } from '../../../src/replication/repair/paired-copy'
 import type { Participant } from '../../../src/replication/repair/repair-calls'
 import { RepairState } from '../../../src/replication/repair/repair-state'
 import { Roster, type Work } from '../../../src/replication/repair/roster'
-import { WholeComparison } from '../../../src/replication/repair/whole-comparison'
 import { CutoffVerdict, RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { AgreementWorld, type Kind } from './agreement-world'
 import { ModelStore } from './model-store'

@@ -1,3 +1,4 @@
+import { storedList } from '@cassiopeia/collections'
 import {
   CassioError,
   cellKey,
@@ -9,7 +10,6 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
-import { storedList } from '@cassiopeia/collections'
 import { collect, connectClient } from '../../node/support'
 import { BLOCK, startWorld, type World } from './support'
 

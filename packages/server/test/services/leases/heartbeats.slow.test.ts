@@ -1,6 +1,5 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, decodeLeaseRecord } from '@cassiopeia/protocol'
 import { SerialService } from '../../../src/replication/paxos/serial-service'
-import { decodeLeaseRecord } from '@cassiopeia/protocol'
 import { recordKeyOf } from '../../../src/services/leases/lease-record'
 import { withCluster } from '../../node/support'
 import { interceptSteps } from '../../replication/paxos/steps/steps'

@@ -1,8 +1,8 @@
+import { keysOfSession } from '@cassiopeia/protocol'
 import { FenceRules } from '../../../src/services/leases/fence-rules'
 import { KeyWaves, WAVE_KEYS } from '../../../src/services/leases/key-sweeper'
 import { LeaseExpiry } from '../../../src/services/leases/lease-expiry'
 import { heldSession, withKeys, withNewSession } from '../../../src/services/leases/lease-record'
-import { keysOfSession } from '@cassiopeia/protocol'
 
 /** Reads the heartbeats of `silent` dead and `alive` live sessions ten times a second. @returns when the first ends. */
 function endMs(

@@ -1,7 +1,5 @@
-import type { ScanRequest } from '@cassiopeia/collections'
-import type { LexRange, ScoreRange } from '@cassiopeia/collections'
-import { parseInteger, smallInteger } from '@cassiopeia/protocol'
-import { refusal, syntaxError } from '@cassiopeia/protocol'
+import type { LexRange, ScanRequest, ScoreRange } from '@cassiopeia/collections'
+import { parseInteger, refusal, smallInteger, syntaxError } from '@cassiopeia/protocol'
 import { Glob } from './glob'
 
 /**

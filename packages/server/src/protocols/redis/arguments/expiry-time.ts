@@ -1,6 +1,4 @@
-import { EXPIRY_MS_MAX } from '@cassiopeia/protocol'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal } from '@cassiopeia/protocol'
+import { EXPIRY_MS_MAX, parseInteger, refusal } from '@cassiopeia/protocol'
 
 /**
  * The unit of a time, named like SET's options: seconds or milliseconds, from now or since 1970.

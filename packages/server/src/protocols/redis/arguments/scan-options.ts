@@ -1,5 +1,4 @@
-import { parseInteger } from '@cassiopeia/protocol'
-import { syntaxError } from '@cassiopeia/protocol'
+import { parseInteger, syntaxError } from '@cassiopeia/protocol'
 import { Glob } from './glob'
 
 const COUNT_DEFAULT = 10

@@ -1,5 +1,4 @@
-import { ValueKind, valueBytesMax, withoutKeyspace } from '@cassiopeia/protocol'
-import type { Trim, WantedId } from '@cassiopeia/collections'
+import type { StreamEntry, Trim, WantedId } from '@cassiopeia/collections'
 import {
   after,
   before,
@@ -10,8 +9,14 @@ import {
   ID_PART_MAX,
   type StreamId,
 } from '@cassiopeia/collections'
-import type { StreamEntry } from '@cassiopeia/collections'
-import { refusal, shown, syntaxError } from '@cassiopeia/protocol'
+import {
+  refusal,
+  shown,
+  syntaxError,
+  ValueKind,
+  valueBytesMax,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { type Reply, ReplyError } from '../protocol/reply'
 import { argument, block, oneOf, optional, word } from './command-arguments'
 import { parseIndex } from './data-arguments'

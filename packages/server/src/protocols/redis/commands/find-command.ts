@@ -1,5 +1,5 @@
-import type { Command } from '../command'
 import { readOnlyNode, refusal, shown, wrongCount } from '@cassiopeia/protocol'
+import type { Command } from '../command'
 import type { ReplyError } from '../protocol/reply'
 import type { RequestReader } from '../protocol/request-reader'
 import type { ClientStatus } from '../resp-gateway'

@@ -8,6 +8,7 @@ import {
   isTombstone,
   keyspaceIdOfKey,
   keyspaceNumber,
+  ownRefusal,
   ValueKind,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
@@ -16,7 +17,6 @@ import { watchLevelFor } from '../../../replication/watch/watched-replicas'
 import type { WatchEvent } from '../../../replication/watch/watcher'
 import type { Watches } from '../../../replication/watch/watches'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
-import { ownRefusal } from '@cassiopeia/protocol'
 import { ChangeFollower } from './change-follower'
 
 /** The prefix of all channels for changes of keys. */

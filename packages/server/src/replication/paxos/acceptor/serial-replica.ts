@@ -5,6 +5,7 @@ import {
   cellSize,
   compareKeyOf,
   compareStamps,
+  copyOf,
   hasGivenStamp,
   invariant,
   isLocked,
@@ -19,7 +20,6 @@ import type { CellStore, ReadSink, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../../base/clock/stamper'
 import type { LocalReplica } from '../../replica/local-replica'
 import type { PromiseLog } from '../../replica/promise-log'
-import { copyOf } from '@cassiopeia/protocol'
 import { copyOfStamp, isLater, type OpenPromise } from '../../replica/promises'
 import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
 import { applyDifference } from '../steps/cell-difference'

@@ -6,6 +6,7 @@ import {
   type ReplicaQuorum,
   type StampText,
 } from '@cassiopeia/protocol'
+import { keepsPromiseOfLock } from '../../../base/transport/compat/releases'
 import { type ClusterView, downCause, quorumOf } from '../../../cluster/topology/cluster-view'
 import type { Hints } from '../../hints/hints'
 import type { PaxosTuning } from '../common/paxos-tuning'
@@ -105,10 +106,9 @@ export function electorateOf(
   const isCalm =
     row.move === undefined &&
     (inHome ? view.liveAmong(seats) : liveReplicas) === ~(-1 << seats.length)
-  // A replica of an earlier release that gets a lock without a prepare may, at a restart, forget
-  // the ballot that it promised with it. Those releases are recognised by not accepting
-  // differences.
-  const isCurrent = (seat: number) => seat === view.ownIndex || view.peers[seat]!.takesDifferences
+  // With spares, a replica may get a lock without a prepare.
+  const isCurrent = (seat: number) =>
+    seat === view.ownIndex || keepsPromiseOfLock(view.peers[seat]!)
   const hasSpares = isCalm && level === ConsistencyLevel.QUORUM
   const spareCount = hasSpares && seats.every(isCurrent) ? seats.length - joint.required : 0
   const far = inHome?.far

@@ -1,6 +1,7 @@
 import {
   CassioError,
   CELL_STAMP_AT,
+  copyOf,
   invariant,
   type NodeCause,
   type ReplicaQuorum,
@@ -8,7 +9,6 @@ import {
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import type { Due } from '../../../base/common/deadlines'
-import { copyOf } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../../replica/promises'
 import { type Acceptor, Step, type StepAnswer, StepKind, type StepSink } from '../steps/step'
 import type { Electorate } from './electorate'

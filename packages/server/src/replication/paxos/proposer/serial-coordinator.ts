@@ -1,6 +1,7 @@
 import { type Random, sleep, type Timers } from '@cassiopeia/env'
 import {
   CassioError,
+  copyOf,
   invariant,
   isLocked,
   type KeyLock,
@@ -20,7 +21,6 @@ import { Deadlines } from '../../../base/common/deadlines'
 import type { Span, Tracing } from '../../../base/telemetry/tracing'
 import type { TurnClock } from '../../../base/transport/turn-clock'
 import type { Headers } from '../../headers/headers'
-import { copyOf } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../../replica/promises'
 import { BusyKeys, showsContention } from '../common/contended-keys'
 import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'

@@ -1,5 +1,4 @@
-import { type CassioError, cellKey, type StampText } from '@cassiopeia/protocol'
-import { copyOf } from '@cassiopeia/protocol'
+import { type CassioError, cellKey, copyOf, type StampText } from '@cassiopeia/protocol'
 
 /**
  * A step is what a coordinator asks of one replica about one key. Its way:

@@ -1,6 +1,6 @@
-import { bytesIn, encodeReply } from '../../../../src/protocols/redis/protocol/reply'
-import { PackedStrings } from '@cassiopeia/protocol'
 import { StringsReply, unpacked } from '@cassiopeia/collections'
+import { PackedStrings } from '@cassiopeia/protocol'
+import { bytesIn, encodeReply } from '../../../../src/protocols/redis/protocol/reply'
 
 describe('replies of many strings', () => {
   test.each([0, 1_024, 1_026, 2_048])(

@@ -5,12 +5,12 @@ import {
   type GrantKind,
   isPrivilege,
   PRIVILEGES,
+  refusal,
   type UserRule,
 } from '@cassiopeia/protocol'
 import { keyText } from '../../../../cluster/access/key-text'
 import { REDIS_NEEDS } from '../../../../cluster/access/needs/redis'
 import { needOf } from '../../demands'
-import { refusal } from '@cassiopeia/protocol'
 
 /**
  * Translates the rules of ACL SETUSER into changes of a user. A rule that would have to be enforced

@@ -4,17 +4,20 @@ import {
   CassioError,
   isUserName,
   Permissions,
+  parseInteger,
   ROOT_USER,
+  refusal,
+  shown,
   type UserInfo,
   type UsersAnswer,
   withoutKeyspace,
+  wrongCount,
+  wrongUse,
 } from '@cassiopeia/protocol'
 import { argument, many, oneOf, optional, word } from '../../arguments/command-arguments'
 import { firstUnmet } from '../../check-command'
 import type { CommandSpec } from '../../command'
 import { rowOf } from '../../demands'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal, shown, wrongCount, wrongUse } from '@cassiopeia/protocol'
 import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommands } from '../../subcommands'

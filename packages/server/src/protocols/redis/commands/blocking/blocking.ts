@@ -3,6 +3,7 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   isLocalLevel,
+  refusal,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { INPUT_FREE_BYTES } from '../../../../base/transport/input-budget'
@@ -16,7 +17,6 @@ import { parseScore } from '../../arguments/data-arguments'
 import type { CommandSpec } from '../../command'
 import { typeOf } from '../../key-command'
 import { countedKeys, type MultiKeyOperation } from '../../multi-key-command'
-import { refusal } from '@cassiopeia/protocol'
 import { Encoded, encodeReply, NO_ARRAY, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { MOVE_ARGUMENTS, moving as moveBetween, parseSide, TWO_KEYS } from '../lists/list-moves'

@@ -1,4 +1,4 @@
-import { HEADER_KIND, invariant, KeyMap } from '@cassiopeia/protocol'
+import { HEADER_KIND, invariant, KeyMap, ownRefusal } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../../../replication/headers/element-session'
 import { OUTDATED } from '../../../../services/keys/collection-reads'
 import {
@@ -10,7 +10,6 @@ import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import type { CommandSpec } from '../../command'
 import { forEach, ReplySizeLimit } from '../../key-batch'
 import { keysOf, type MultiKeyOperation } from '../../multi-key-command'
-import { ownRefusal } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

@@ -1,5 +1,5 @@
-import { CassioError, ITEMS_COUNT_AT } from '@cassiopeia/protocol'
 import type { CollectionPage, PageLimits } from '@cassiopeia/collections'
+import { CassioError, ITEMS_COUNT_AT } from '@cassiopeia/protocol'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import type { CommandSpec } from '../../command'
 import { forwarderFor } from '../../forwarding'

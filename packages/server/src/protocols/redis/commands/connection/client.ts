@@ -1,7 +1,6 @@
+import { ownRefusal, parseInteger, refusal, shown, syntaxError } from '@cassiopeia/protocol'
 import { argument, block, many, oneOf, optional, word } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { ownRefusal, refusal, shown, syntaxError } from '@cassiopeia/protocol'
 import { OK, type Reply, Verbatim } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommands } from '../../subcommands'

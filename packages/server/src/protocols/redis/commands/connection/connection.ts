@@ -1,8 +1,13 @@
-import { ROOT_USER } from '@cassiopeia/protocol'
+import {
+  parseInteger,
+  ROOT_USER,
+  refusal,
+  shown,
+  syntaxError,
+  wrongCount,
+} from '@cassiopeia/protocol'
 import { argument, block, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal, shown, syntaxError, wrongCount } from '@cassiopeia/protocol'
 import { OK, type Reply, ReplyError, Status } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { REDIS_VERSION } from '../server/info'

@@ -1,9 +1,7 @@
-import { KEYSPACES_MAX } from '@cassiopeia/protocol'
+import { KEYSPACES_MAX, parseInteger, refusal, shown } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { argument } from '../../arguments/command-arguments'
 import { Command, type CommandSpec } from '../../command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal, shown } from '@cassiopeia/protocol'
 import { OK, ReplyError } from '../../protocol/reply'
 import type { RespGateway } from '../../resp-gateway'
 

@@ -1,12 +1,18 @@
-import { CassioError, HEADER_KIND, withoutKeyspace } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  HEADER_KIND,
+  parseInteger,
+  refusal,
+  smallInteger,
+  syntaxError,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import type { CopyOrder } from '../../../../services/collections/copy-collection'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { argument, KEY, optional, word } from '../../arguments/command-arguments'
 import type { Caller, CommandSpec } from '../../command'
 import { forwarderFor } from '../../forwarding'
 import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../../multi-key-command'
-import { parseInteger, smallInteger } from '@cassiopeia/protocol'
-import { refusal, syntaxError } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { stagingCallerOf } from '../common/staging-caller'

@@ -1,3 +1,4 @@
+import { refusal, shown } from '@cassiopeia/protocol'
 import {
   argument,
   type CommandArgument,
@@ -8,7 +9,6 @@ import {
 import { parseExpiryMs, type TimeUnit } from '../../arguments/expiry-time'
 import type { CommandSpec } from '../../command'
 import { keyCommand } from '../../key-command'
-import { refusal, shown } from '@cassiopeia/protocol'
 
 const NO_KEY = -2
 const NO_EXPIRY = -1

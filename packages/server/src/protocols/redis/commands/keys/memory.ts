@@ -4,13 +4,13 @@ import {
   collectionSizeOf,
   DataType,
   HEADER_KIND,
+  parseInteger,
   STAMP_BYTES,
   type StoredValue,
+  syntaxError,
 } from '@cassiopeia/protocol'
 import { argument, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { syntaxError } from '@cassiopeia/protocol'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 
 /**

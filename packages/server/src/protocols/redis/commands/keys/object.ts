@@ -1,10 +1,16 @@
-import { HEADER_KIND, ITEMS_TYPE_AT, STAMP_BYTES, stampMs, ValueKind } from '@cassiopeia/protocol'
-import type { FoundValue } from '../../../../services/keys/key-operation'
-import type { CommandSpec } from '../../command'
 import { itemsEncoding, largeEncoding, textEncoding } from '@cassiopeia/collections'
 import type { DataType } from '@cassiopeia/protocol'
+import {
+  HEADER_KIND,
+  ITEMS_TYPE_AT,
+  refusal,
+  STAMP_BYTES,
+  stampMs,
+  ValueKind,
+} from '@cassiopeia/protocol'
+import type { FoundValue } from '../../../../services/keys/key-operation'
+import type { CommandSpec } from '../../command'
 import { textOf } from '../../key-command'
-import { refusal } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 

@@ -1,3 +1,4 @@
+import { refusal } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { argument, optional } from '../../arguments/command-arguments'
 import { parseScanOptions } from '../../arguments/scan-options'
@@ -5,7 +6,6 @@ import type { CommandSpec } from '../../command'
 import { forEach } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import { forAllKeys, listKeys, scanKeys } from '../../key-scan'
-import { refusal } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

@@ -1,10 +1,27 @@
-import { DataType, HEADER_KIND, isKeyspaceKey, KEY_BYTES_MAX } from '@cassiopeia/protocol'
-import type { Login } from '../../../../cluster/access/login'
 import {
   type Collection,
+  largeHash,
   PAGE_ELEMENTS_MAX,
+  pause,
+  readSortSource,
+  runSteps,
+  type SortSource,
   type Steps,
+  StringsReply,
+  smallHash,
+  sorted,
+  sortSourceOf,
+  storedList,
 } from '@cassiopeia/collections'
+import {
+  DataType,
+  HEADER_KIND,
+  isKeyspaceKey,
+  KEY_BYTES_MAX,
+  ownRefusal,
+  syntaxError,
+} from '@cassiopeia/protocol'
+import type { Login } from '../../../../cluster/access/login'
 import type { FoundValue } from '../../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import {
@@ -19,21 +36,9 @@ import {
 import { parseIndex, parseScore } from '../../arguments/data-arguments'
 import { checkKey } from '../../check-command'
 import type { CommandSpec } from '../../command'
-import {
-  readSortSource,
-  type SortSource,
-  sorted,
-  sortSourceOf,
-} from '@cassiopeia/collections'
-import { smallHash } from '@cassiopeia/collections'
-import { largeHash } from '@cassiopeia/collections'
-import { pause, runSteps } from '@cassiopeia/collections'
-import { storedList } from '@cassiopeia/collections'
 import { dataOf, dataValue, largeOf, textOf, typeOf } from '../../key-command'
 import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../../multi-key-command'
-import { ownRefusal, syntaxError } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
-import { StringsReply } from '@cassiopeia/collections'
 import { prefixOf } from '../../whole-keys'
 import { readAndRun } from '../common/reading-command'
 
@@ -250,5 +255,8 @@ function findBy(keys: Finder, pattern: Buffer, element: Buffer): Buffer | undefi
   if (!isField) return type === 'string' ? textOf(found) : undefined
   if (type !== 'hash') return undefined
   const [large, field] = [largeOf(found, DataType.hash), pattern.subarray(arrow + 2)]
-  return (large === undefined ? smallHash.hget(found.bytes, field) : largeHash.hget(large, field)) ?? undefined
+  return (
+    (large === undefined ? smallHash.hget(found.bytes, field) : largeHash.hget(large, field)) ??
+    undefined
+  )
 }

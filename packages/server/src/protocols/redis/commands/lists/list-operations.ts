@@ -1,7 +1,6 @@
-import type { KeyOperation } from '../../../../services/keys/key-operation'
+import { largeList as large, smallList as list } from '@cassiopeia/collections'
 import { DataType } from '@cassiopeia/protocol'
-import { largeList as large } from '@cassiopeia/collections'
-import { smallList as list } from '@cassiopeia/collections'
+import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { type FormOperations, inForms } from '../../in-forms'
 import type { Reply } from '../../protocol/reply'
 

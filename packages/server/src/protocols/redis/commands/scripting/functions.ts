@@ -1,6 +1,6 @@
+import { refusal } from '@cassiopeia/protocol'
 import { argument, oneOf, optional, word } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { refusal } from '@cassiopeia/protocol'
 import { OK } from '../../protocol/reply'
 import { runSubcommand, type Subcommands } from '../../subcommands'
 

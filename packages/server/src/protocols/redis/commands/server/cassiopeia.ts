@@ -3,11 +3,12 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   consistencyName,
+  ownRefusal,
   parseConsistencyLevel,
+  wrongCount,
 } from '@cassiopeia/protocol'
 import { argument, KEY, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { ownRefusal, wrongCount } from '@cassiopeia/protocol'
 import { OK, type Reply } from '../../protocol/reply'
 
 const ONE_KEY = { first: 1, last: 1, step: 1 }

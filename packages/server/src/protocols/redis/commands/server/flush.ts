@@ -1,10 +1,9 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, syntaxError } from '@cassiopeia/protocol'
 import { deleteKeys } from '../../../../replication/coordinator/delete-keys'
 import { oneOf, optional, word } from '../../arguments/command-arguments'
 import { commandRefused } from '../../check-command'
 import type { CommandSpec } from '../../command'
 import { mayFlush } from '../../demands'
-import { syntaxError } from '@cassiopeia/protocol'
 import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

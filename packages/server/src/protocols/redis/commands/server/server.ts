@@ -1,7 +1,7 @@
+import { refusal, wrongCount } from '@cassiopeia/protocol'
 import { argument, block, many, VALUE } from '../../arguments/command-arguments'
 import { Glob } from '../../arguments/glob'
 import type { CommandSpec } from '../../command'
-import { refusal, wrongCount } from '@cassiopeia/protocol'
 import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommands } from '../../subcommands'

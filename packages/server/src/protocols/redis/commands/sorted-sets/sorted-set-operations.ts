@@ -1,8 +1,12 @@
+import type { Change } from '@cassiopeia/collections'
+import {
+  LargeSortedSet,
+  type Present,
+  type SortedMembers,
+  sortedMembersOf,
+} from '@cassiopeia/collections'
 import { DataType } from '@cassiopeia/protocol'
 import type { FoundValue, KeyOperation } from '../../../../services/keys/key-operation'
-import type { Change } from '@cassiopeia/collections'
-import { LargeSortedSet } from '@cassiopeia/collections'
-import { type Present, type SortedMembers, sortedMembersOf } from '@cassiopeia/collections'
 import { changing, dataOf, inBothForms, largeOf } from '../../key-command'
 import type { Reply } from '../../protocol/reply'
 

@@ -1,8 +1,7 @@
-import { HEADER_KIND } from '@cassiopeia/protocol'
-import type { PageLimits } from '@cassiopeia/collections'
-import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
-import type { ScoredMember } from '@cassiopeia/collections'
+import type { PageLimits, ScoredMember } from '@cassiopeia/collections'
 import { storedSortedSet } from '@cassiopeia/collections'
+import { HEADER_KIND } from '@cassiopeia/protocol'
+import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import type { StoreRequest } from '../common/storing-command'
 
 /** One transaction stores the members of at most this many pages from large sources. */

@@ -1,3 +1,24 @@
+import type { Change, StreamEntry, StreamValue } from '@cassiopeia/collections'
+import {
+  type Claim,
+  consumersByName,
+  createGroup,
+  findGroup,
+  formatId,
+  ID_MIN,
+  idleMs,
+  type StreamGroup,
+  type StreamId,
+  UNKNOWN,
+} from '@cassiopeia/collections'
+import {
+  ownRefusal,
+  parseInteger,
+  refusal,
+  shown,
+  syntaxError,
+  wrongUse,
+} from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { argument, many, optional, word } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
@@ -13,22 +34,7 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec } from '../../command'
-import type { Change } from '@cassiopeia/collections'
-import { UNKNOWN } from '@cassiopeia/collections'
-import type { StreamValue } from '@cassiopeia/collections'
-import {
-  type Claim,
-  consumersByName,
-  createGroup,
-  findGroup,
-  idleMs,
-  type StreamGroup,
-} from '@cassiopeia/collections'
-import { formatId, ID_MIN, type StreamId } from '@cassiopeia/collections'
-import type { StreamEntry } from '@cassiopeia/collections'
 import type { KeyPlan } from '../../key-command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { ownRefusal, refusal, shown, syntaxError, wrongUse } from '@cassiopeia/protocol'
 import { NO_ARRAY, OK, type Reply, ReplyError } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { changingStream, readingStream, streamCommand } from './stream-operations'

@@ -1,15 +1,22 @@
+import type { Group, Stream } from '@cassiopeia/collections'
+import {
+  consumersByName,
+  factsOf,
+  formatId,
+  ID_MAX,
+  ID_MIN,
+  lagOf,
+  ReadLimit,
+  type StreamFacts,
+  streamIn,
+  UNKNOWN,
+} from '@cassiopeia/collections'
+import { refusal, wrongUse } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { argument, block, optional, word } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
 import { COUNT, entryReply, noGroupFor, wordOf } from '../../arguments/stream-arguments'
 import type { CommandSpec } from '../../command'
-import { factsOf, lagOf, type StreamFacts, UNKNOWN } from '@cassiopeia/collections'
-import { ReadLimit } from '@cassiopeia/collections'
-import { streamIn } from '@cassiopeia/collections'
-import { consumersByName } from '@cassiopeia/collections'
-import { formatId, ID_MAX, ID_MIN } from '@cassiopeia/collections'
-import type { Group, Stream } from '@cassiopeia/collections'
-import { refusal, wrongUse } from '@cassiopeia/protocol'
 import type { Reply } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { readingStream } from './stream-operations'

@@ -1,13 +1,12 @@
+import type { Change, StreamValue } from '@cassiopeia/collections'
+import { LargeStream } from '@cassiopeia/collections'
+import { DataType } from '@cassiopeia/protocol'
 import {
   despiteQuota,
   type FoundValue,
   type KeyOperation,
 } from '../../../../services/keys/key-operation'
 import type { CommandSpec } from '../../command'
-import type { Change } from '@cassiopeia/collections'
-import { DataType } from '@cassiopeia/protocol'
-import { LargeStream } from '@cassiopeia/collections'
-import type { StreamValue } from '@cassiopeia/collections'
 import {
   changing,
   dataOf,

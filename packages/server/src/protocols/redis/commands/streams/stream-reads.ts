@@ -1,4 +1,23 @@
-import { type ConsistencyCode, HEADER_KIND, withoutKeyspace } from '@cassiopeia/protocol'
+import type { Change } from '@cassiopeia/collections'
+import {
+  after,
+  compareIds,
+  type DeliveredEntry,
+  findGroup,
+  formatId,
+  ID_MAX,
+  type StreamId,
+  type StreamValue,
+  smallStream as stream,
+  streamIn,
+} from '@cassiopeia/collections'
+import {
+  type ConsistencyCode,
+  HEADER_KIND,
+  refusal,
+  syntaxError,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../../replication/transactions/forwarding'
 import {
   despiteQuota,
@@ -16,17 +35,11 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec } from '../../command'
-import type { Change } from '@cassiopeia/collections'
-import { type StreamValue, streamIn } from '@cassiopeia/collections'
-import { smallStream as stream } from '@cassiopeia/collections'
-import { type DeliveredEntry, findGroup } from '@cassiopeia/collections'
-import { after, compareIds, formatId, ID_MAX, type StreamId } from '@cassiopeia/collections'
 import { changeKey, type Forwarder, forwarderFor } from '../../forwarding'
 import { forEach, ReplySizeLimit } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import type { MultiKeyOperation } from '../../multi-key-command'
 import { isLong } from '../../protocol/long-reply'
-import { refusal, syntaxError } from '@cassiopeia/protocol'
 import {
   Encoded,
   isNoArray,

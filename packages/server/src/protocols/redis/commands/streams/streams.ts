@@ -1,4 +1,13 @@
 import {
+  compareIds,
+  formatId,
+  ID_MIN,
+  type StreamId,
+  smallStream as stream,
+  streamIn,
+} from '@cassiopeia/collections'
+import { parseInteger, refusal, syntaxError, wrongCount } from '@cassiopeia/protocol'
+import {
   argument,
   block,
   many,
@@ -20,12 +29,7 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec } from '../../command'
-import { streamIn } from '@cassiopeia/collections'
-import { smallStream as stream } from '@cassiopeia/collections'
-import { compareIds, formatId, ID_MIN, type StreamId } from '@cassiopeia/collections'
 import type { KeyPlan } from '../../key-command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal, syntaxError, wrongCount } from '@cassiopeia/protocol'
 import { NO_ARRAY, OK, type Reply } from '../../protocol/reply'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
 

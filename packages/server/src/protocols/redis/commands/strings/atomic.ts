@@ -1,6 +1,9 @@
+import { LongDouble } from '@cassiopeia/collections'
 import {
   DEFAULT_EXPIRY,
   pack,
+  parseInteger,
+  refusal,
   type StoredValue,
   ValueKind,
   writeLatin1,
@@ -8,10 +11,7 @@ import {
 import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { argument, VALUE } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
-import { LongDouble } from '@cassiopeia/collections'
 import { keyCommand, textOf, textValue } from '../../key-command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal } from '@cassiopeia/protocol'
 import { NodeRefusal, type Reply } from '../../protocol/reply'
 
 const INTEGER_MAX = 2n ** 63n - 1n

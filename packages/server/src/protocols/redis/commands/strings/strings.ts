@@ -1,4 +1,4 @@
-import { KeyMap, type StoredValue } from '@cassiopeia/protocol'
+import { KeyMap, parseInteger, type StoredValue, wrongCount } from '@cassiopeia/protocol'
 import type { FoundValue } from '../../../../services/keys/key-operation'
 import {
   argument,
@@ -16,8 +16,6 @@ import type { CommandSpec } from '../../command'
 import { forEach, partlyDone, ReplySizeLimit } from '../../key-batch'
 import { type KeyCommandSpec, keyCommand, textOf, textValue, typeOf } from '../../key-command'
 import { multiKeyCommand } from '../../multi-key-command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { wrongCount } from '@cassiopeia/protocol'
 import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

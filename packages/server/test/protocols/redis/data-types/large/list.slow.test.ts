@@ -1,16 +1,21 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { HEADER_KIND } from '@cassiopeia/protocol'
+import { DataType, HEADER_KIND } from '@cassiopeia/protocol'
 import { amount, chooseSeed } from '../../../../../../../test/seed'
 import { byTier } from '../../../../../../../test/tiers'
+import { Items } from '../../../../../../collections/src/items'
+import { allOf, ElementKind } from '../../../../../../collections/src/large/element-names'
+import {
+  decodeNode,
+  decodeSummary,
+  elementName,
+  nodeName,
+  type Part,
+} from '../../../../../../collections/src/large/list-encoding'
+import { LIST_FORM } from '../../../../../../collections/src/large/list-form'
+import { ROOT_PARTS_MAX } from '../../../../../../collections/src/large/list-tree'
 import type { Caller } from '../../../../../src/protocols/redis/command'
 import { COMMANDS } from '../../../../../src/protocols/redis/commands'
 import { parsePopRequest } from '../../../../../src/protocols/redis/commands/blocking/pop-operations'
-import { DataType } from '@cassiopeia/protocol'
-import { Items } from '../../../../../../collections/src/items'
-import { allOf, ElementKind } from '../../../../../../collections/src/large/element-names'
-import { decodeNode, decodeSummary, elementName, nodeName, type Part } from '../../../../../../collections/src/large/list-encoding'
-import { LIST_FORM } from '../../../../../../collections/src/large/list-form'
-import { ROOT_PARTS_MAX } from '../../../../../../collections/src/large/list-tree'
 import { largeOf, nextOf } from '../../../../../src/protocols/redis/key-command'
 import { operationOf } from '../../../../../src/protocols/redis/multi-key-command'
 import {

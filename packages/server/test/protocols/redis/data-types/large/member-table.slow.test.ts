@@ -1,11 +1,11 @@
+import { storedHash, storedSet } from '@cassiopeia/collections'
 import { KeyedRandom } from '@cassiopeia/env'
 import { DataType } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../../../test/seed'
-import { COMMANDS } from '../../../../../src/protocols/redis/commands'
 import { wholeValue } from '../../../../../../collections/src/any-form/whole-value'
 import { MEMBER_FORM } from '../../../../../../collections/src/large/member-pages'
 import { positionOf } from '../../../../../../collections/src/scan-items'
-import { storedHash, storedSet } from '@cassiopeia/collections'
+import { COMMANDS } from '../../../../../src/protocols/redis/commands'
 import { operationOf } from '../../../../../src/protocols/redis/multi-key-command'
 import {
   MemoryCollections,

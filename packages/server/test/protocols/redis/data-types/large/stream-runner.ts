@@ -1,11 +1,11 @@
+import type { Collection, CollectionPage } from '@cassiopeia/collections'
+import { ID_MIN, storedStream } from '@cassiopeia/collections'
 import { HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
+import { STREAM_FORM } from '../../../../../../collections/src/large/stream-form'
 import { STREAM_GROUP_COMMANDS } from '../../../../../src/protocols/redis/commands/streams/stream-groups'
 import { STREAM_INFO_COMMANDS } from '../../../../../src/protocols/redis/commands/streams/stream-info'
 import { STREAM_READ_COMMANDS } from '../../../../../src/protocols/redis/commands/streams/stream-reads'
 import { STREAM_COMMANDS } from '../../../../../src/protocols/redis/commands/streams/streams'
-import { STREAM_FORM } from '../../../../../../collections/src/large/stream-form'
-import { storedStream } from '@cassiopeia/collections'
-import { ID_MIN } from '@cassiopeia/collections'
 import {
   type KeyCommandSpec,
   nextOf,
@@ -13,8 +13,6 @@ import {
 } from '../../../../../src/protocols/redis/key-command'
 import { encodeReply, ReplyError } from '../../../../../src/protocols/redis/protocol/reply'
 import type { RespSession } from '../../../../../src/protocols/redis/resp-session'
-import type { Collection } from '@cassiopeia/collections'
-import type { CollectionPage } from '@cassiopeia/collections'
 import type { TransactionKeys } from '../../../../../src/services/keys/transaction-keys'
 import {
   MemoryCollections,

@@ -1,10 +1,10 @@
+import { formatId } from '@cassiopeia/collections'
 import { KeyedRandom } from '@cassiopeia/env'
 import { collectionSizeOf, decodeValue, ValueKind } from '@cassiopeia/protocol'
 import { amount, chooseSeed } from '../../../../../../../test/seed'
 import { byTier } from '../../../../../../../test/tiers'
 import { STREAM_FORM } from '../../../../../../collections/src/large/stream-form'
 import { StoredStream } from '../../../../../../collections/src/stored-stream'
-import { formatId } from '@cassiopeia/collections'
 import { entriesIn } from '../../../../../../collections/test/stream-entries'
 import { StreamRunner, type Words } from './stream-runner'
 

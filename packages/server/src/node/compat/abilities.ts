@@ -1,5 +1,5 @@
 import { DATA_TYPE_BYTES_MAX, type Welcome } from '@cassiopeia/protocol'
-import { MAP_FORMAT } from '../cluster/topology/map-format'
+import { MAP_FORMAT } from '../../cluster/topology/map-format'
 
 /**
  * The abilities that this release has, and earlier ones lack. Nodes announce them in WELCOME, and

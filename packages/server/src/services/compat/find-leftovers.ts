@@ -12,7 +12,7 @@ import {
   tokenOfPartition,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
-import type { ReservedKeys } from '../../replication/replica/reserved-keys'
+import type { ReservedKeys } from '../../replication/replica/compat/reserved-keys'
 
 /** A search ends at this many keys, which bounds its memory. The next one finds further keys. */
 export const LEFTOVERS_MAX = 1_000

@@ -3,12 +3,12 @@
 export type {
   /** @deprecated Use `ReadScope`. */
   ReadScope as Asked,
-} from './file-store'
+} from '../file-store'
 export type {
   /** @deprecated Use `SweepResult`. */
   SweepResult as Sweep,
-} from './files'
+} from '../files'
 export {
   /** @deprecated Use `areReplicasFull`. */
   areReplicasFull as isDiskFull,
-} from './retries'
+} from '../retries'

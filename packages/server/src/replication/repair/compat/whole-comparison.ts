@@ -1,9 +1,9 @@
 import { invariant } from '@cassiopeia/protocol'
 import { DIGEST_BYTES } from '@cassiopeia/storage'
-import { PagedComparison } from './paged-comparison'
-import { PairedCopy } from './paired-copy'
-import type { Participant } from './repair-calls'
-import { type Comparison, DAMAGED, type Roster, type Work } from './roster'
+import { PagedComparison } from '../paged-comparison'
+import { PairedCopy } from '../paired-copy'
+import type { Participant } from '../repair-calls'
+import { type Comparison, DAMAGED, type Roster, type Work } from '../roster'
 
 /**
  * The comparison below `FeatureLevel.partialRepair`, which all releases know. Each replica flushes

@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { keyText } from '../../cluster/access/key-text'
 import type { Finding } from '../../cluster/health/own-problems'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { ReservedKeys } from '../../replication/replica/reserved-keys'
+import type { ReservedKeys } from '../../replication/replica/compat/reserved-keys'
 import { findLeftovers, LEFTOVERS_MAX, type Leftover } from './find-leftovers'
 import type { RenameParts } from './rename-leftover'
 
@@ -25,7 +25,7 @@ export interface LeftoverWatchParts extends RenameParts {
 }
 
 /**
- * Looks after the leftovers (`replica/reserved-keys.ts`) in this node's store, which no request can
+ * Looks after the leftovers (`replica/compat/reserved-keys.ts`) in this node's store, which no request can
  * read. It reports them as a problem, refuses a feature level that would rule out the release that
  * reads them, and renames them if the operator has asked for that.
  *

@@ -3,4 +3,4 @@
 export {
   /** @deprecated Use `Sleeper`. */
   Sleeper as Rest,
-} from './sleep'
+} from '../sleep'

@@ -16,7 +16,7 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
  * name a keyspace or a partition. Such a **leftover** stays in its hashed partition. Repair and
  * moves copy it; scans, watches and backups leave it out. The store's look-ups rely on a key having
  * one partition, so a read of exactly this key, in a keyspace with its id, may still find it.
- * `services/leftovers` reports such keys, holds the feature level back for them, and renames them.
+ * `services/compat` reports such keys, holds the feature level back for them, and renames them.
  *
  * Only tables store partitions. The store's `PartitionRule` covers the leftovers in a release's
  * log, and a later copy is flushed before it is acknowledged.

@@ -1,0 +1,17 @@
+import { type ConsistencyCode, ConsistencyLevel, consistencyName } from '@cassiopeia/protocol'
+
+/** The levels that replace those of datacenters on a node of an earlier release. */
+const EARLIER_LEVELS: Readonly<Record<string, ConsistencyLevel | undefined>> = Object.freeze({
+  LOCAL_ONE: 'ONE',
+  LOCAL_QUORUM: 'QUORUM',
+  EACH_QUORUM: 'QUORUM',
+})
+
+export function earlierCode(level: number): number {
+  return ConsistencyLevel[EARLIER_LEVELS[consistencyName(level as ConsistencyCode)]!]
+}
+
+export function earlierParams(params: unknown): unknown {
+  const level = EARLIER_LEVELS[(params as { readonly level?: string } | null)?.level ?? '']
+  return level === undefined ? params : { ...(params as object), level }
+}

@@ -1,0 +1,60 @@
+import { type ControlMethod, type FrameWriter, MessageType } from '@cassiopeia/protocol'
+
+/** What to send: the bytes of a GET or PUT, or the method and parameters of a control call. */
+export type Body =
+  | { readonly type: typeof MessageType.GET | typeof MessageType.PUT; readonly bytes: Buffer }
+  | {
+      readonly type: typeof MessageType.CALL
+      readonly method: ControlMethod
+      readonly params: unknown
+      readonly isOnce?: boolean
+    }
+
+/** Calls whose parameter `level` is their own consistency level. */
+const WITH_LEVEL: ReadonlySet<ControlMethod> = new Set([
+  'touch',
+  'items',
+  'collection-read',
+  'scan',
+  'scan-by-key',
+])
+
+export function hasLevelParam(body: Body): boolean {
+  return body.type === MessageType.CALL && WITH_LEVEL.has(body.method)
+}
+
+/** A request as its connection sees it. The dispatcher's `Attempt` adds what retries need. */
+export interface OutgoingRequest {
+  /**
+   * False until the request is written at the end of the turn; `id` and `sentMs` are not set
+   * before.
+   */
+  isSent: boolean
+  id: number
+  sentMs: number
+  /** The epoch of the cluster map by which the node was chosen. */
+  epoch: number
+  /** By this process's clock. The node drops the request if it has not begun it by then. */
+  deadlineMs: number
+  /** Whether the request no longer counts: an answer, or its absence, changes nothing. */
+  isOver: boolean
+  /** See `OverdueAttempt`. */
+  isOverdue: boolean
+  readonly operation: {
+    readonly body: Body
+    readonly level: number
+    readonly bytes: number
+    readonly isWrite: boolean
+    readonly isLongPoll: boolean
+    readonly namesKeyspace: boolean
+    readonly traces:
+      | readonly { onSend(request: OutgoingRequest, to: FrameWriter): void }[]
+      | undefined
+  }
+  readonly connection: {
+    readonly address: string
+    readonly knowsDatacenters: boolean
+    readonly takesTraces: boolean
+    readonly takesTraceStates: boolean
+  }
+}
