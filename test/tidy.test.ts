@@ -113,12 +113,6 @@ const SERVER_FOLDERS = [
   '.',
 ]
 
-/** Files that may import each other's types. */
-const TYPE_CIRCLES = [
-  // A session runs commands, and each command gets the session and its gateway.
-  /^packages\/server\/src\/protocols\/redis\/[a-z-]+\.ts$/,
-]
-
 /** Files that decide and must stay pure; a folder stands for all of its files. */
 const PURE = [
   'packages/agent/src/agent/status.ts',
@@ -264,25 +258,24 @@ function importsOf(file: string): string[] {
 }
 
 /** The files of its own package that a file imports at its top; lazy `require`s are left out. */
-function filesImportedBy(file: string, withTypes: boolean): string[] {
+function filesImportedBy(file: string): string[] {
   const text = withoutComments(readFileSync(file, 'utf8'))
-  const pattern = /^(?:import|export) (type )?(?:\{[^}]*\}|[^'\n]*) from '(\.[^']*)'/gm
-  return [...text.matchAll(pattern)].flatMap(([, isType, target]) => {
-    if (isType !== undefined && !withTypes) return []
+  const pattern = /^(?:import|export) (?:type )?(?:\{[^}]*\}|[^'\n]*) from '(\.[^']*)'/gm
+  return [...text.matchAll(pattern)].flatMap(([, target]) => {
     const path = resolve(file, '..', target!)
     return [`${path}.ts`, `${path}.tsx`, join(path, 'index.ts')].filter(exists)
   })
 }
 
 /** Searches depth first. @returns a circle for each import that leads back into the search's path. */
-function circlesIn(files: readonly string[], withTypes: boolean): string[][] {
+function circlesIn(files: readonly string[]): string[][] {
   const circles: string[][] = []
   const visited = new Set<string>()
   const visit = (file: string, path: readonly string[]): void => {
     if (path.includes(file)) circles.push(path.slice(path.indexOf(file)))
     if (visited.has(file)) return
     visited.add(file)
-    for (const next of filesImportedBy(file, withTypes)) visit(next, [...path, file])
+    for (const next of filesImportedBy(file)) visit(next, [...path, file])
   }
   for (const file of files) visit(file, [])
   return circles.map((circle) => circle.map((file) => relative(root, file)))
@@ -338,20 +331,8 @@ describe('tidy', () => {
     expect(wrong).toEqual([])
   })
 
-  test.each(Object.keys(IMPORTS))('tidy: files of %s: no circle of imports at run time', (name) => {
-    expect(circlesIn(sources(name), false)).toEqual([])
-  })
-
-  test.each(Object.keys(IMPORTS))('tidy: files of %s: no new circle of types', (name) => {
-    const isKnown = (file: string) => TYPE_CIRCLES.some((pattern) => pattern.test(file))
-    expect(circlesIn(sources(name), true).filter((circle) => !circle.every(isKnown))).toEqual([])
-  })
-
-  test.each([
-    ...['env', 'protocol', 'placement', 'raft', 'files'],
-    ...['mirror', 'sql', 'storage', 'agent', 'cli'],
-  ])('tidy: files of %s: no circle of imports, not even of types', (name) => {
-    expect(circlesIn(sources(name), true)).toEqual([])
+  test.each(Object.keys(IMPORTS))('tidy: files of %s: no circle, not even of types', (name) => {
+    expect(circlesIn(sources(name))).toEqual([])
   })
 
   test.each(Object.keys(IMPORTS))('tidy: dependencies of %s: those that it imports', (name) => {

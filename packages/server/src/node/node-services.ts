@@ -18,7 +18,6 @@ import { Membership, type MembershipOwner } from '../cluster/topology/membership
 import type { HealthSource } from '../protocols/http/health'
 import { HttpGateway } from '../protocols/http/http-gateway'
 import type { ClientSession } from '../protocols/native/client-session'
-import { findCommand } from '../protocols/redis/commands/find-command'
 import { OtherNodes } from '../protocols/redis/other-nodes'
 import { RespGateway } from '../protocols/redis/resp-gateway'
 import { Coordinator } from '../replication/coordinator/coordinator'
@@ -387,7 +386,7 @@ function connectProtocols(
   const nowMs = () => time.refresh()
   const sql = () => below.sql.load()
   const others = new OtherNodes(calls, serial, nowMs, ports)
-  const redis = new RespGateway(context, others, findCommand, {
+  const redis = new RespGateway(context, others, {
     tuning: ports.tuning,
     calls,
     regular: below.regular,

@@ -27,6 +27,8 @@ import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Membership, MembershipOwner } from '../cluster/topology/membership'
 import { ClientSession } from '../protocols/native/client-session'
 import { PeerSession } from '../protocols/native/peer-session'
+import { findCommand } from '../protocols/redis/commands/find-command'
+import { RespConnection } from '../protocols/redis/resp-connection'
 import type { Coordinator } from '../replication/coordinator/coordinator'
 import { SEAT_BYTES } from '../replication/replica/relay-format'
 import type { ReplicaService } from '../replication/replica/replica-service'
@@ -281,7 +283,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   adoptText(connection: Connection): InboundConnection {
     this.logConnection('redis', connection)
     const { redis, gate } = this.services
-    const adopt = () => redis.adopt(connection)
+    const adopt = () => redis.adopt((id) => new RespConnection(id, connection, redis, findCommand))
     return gate.isOpen ? adopt() : new HeldConnection(connection, gate, adopt)
   }
 

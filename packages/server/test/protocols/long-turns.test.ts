@@ -1,7 +1,7 @@
 import type { SimulatedCluster } from '../../src'
 import { OutputBudget } from '../../src/base/transport/output-budget'
 import { ClientSession } from '../../src/protocols/native/client-session'
-import { PARALLEL_KEYS_MAX } from '../../src/protocols/redis/key-batch'
+import { PARALLEL_KEYS_MAX } from '../../src/protocols/redis/resp-gateway'
 import { Scanner } from '../../src/replication/coordinator/scanner'
 import { PAGE_BYTES_MAX } from '../../src/replication/replica/page-reader'
 import { KeyService } from '../../src/services/keys/key-service'

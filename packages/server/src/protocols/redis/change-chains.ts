@@ -23,8 +23,6 @@ import type { RespSession } from './resp-session'
  * queue lets an operation overtake one that waits for a lock, a later ballot or memory.
  */
 
-/** No command joins a chain whose requests have this size, because a header lists their changes. */
-export const CHAIN_BYTES_MAX: number = 256 * 1024
 /** These commands remove elements, like pops, but do not have `mayBeIdle`. */
 const STREAM_REMOVALS: ReadonlySet<string> = new Set(['xdel', 'xtrim'])
 

@@ -3,7 +3,6 @@ import type { ClientAccount } from '../../base/transport/client-budget'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { RespVersion } from './protocol/reply'
 import type { Subscriptions } from './pubsub/channels'
-import type { Transaction } from './transaction'
 import type { WatchedKeys } from './watched-keys'
 
 /**
@@ -19,7 +18,7 @@ export class ClientState {
   name = ''
   readonly library = new Map<string, string>()
   /** The commands since MULTI. */
-  transaction: Transaction | undefined
+  transaction: { release(): void } | undefined
   /** The keys since WATCH. */
   watched: WatchedKeys | undefined
   subscribed: Subscriptions | undefined

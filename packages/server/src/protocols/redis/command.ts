@@ -1,13 +1,14 @@
 import type { ConsistencyCode } from '@cassiopeia/protocol'
 import { invariant, keyHash } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
+import type { KeyOperation } from '../../services/keys/key-operation'
 import type { UpdateOptions } from '../../services/keys/key-service'
+import type { AtomicKeys } from '../../services/keys/transaction-keys'
 import type { CommandArgument } from './arguments/command-arguments'
-import type { KeyPlan } from './key-command'
-import type { MultiKeyOperation } from './multi-key-command'
-import type { Reply } from './protocol/reply'
+import type { Reply, ReplyError } from './protocol/reply'
 import { EVERY_KEY, IN_ORDER } from './protocol/reply-order'
 import type { RequestReader } from './protocol/request-reader'
+import type { PlanContext } from './resp-gateway'
 import type { RespSession } from './resp-session'
 import type { Subcommands } from './subcommands'
 
@@ -23,6 +24,45 @@ export interface Caller extends Pick<RespSession, 'gateway' | 'version' | 'isRea
   /** Counts the subscribers of a channel at the client's node, if that is another one. */
   readonly subscribersOf?: (channel: Buffer) => number
 }
+
+/**
+ * Finds the command that a request names.
+ * @returns an error if the client may not run it now.
+ */
+export type FindCommand = (request: RequestReader, asker: ClientStatus) => Command | ReplyError
+
+/** The state of a connection that decides which commands it may run. */
+export interface ClientStatus {
+  readonly isAuthorized: boolean
+  /** The error for a command of a client that has not authenticated. */
+  refuseAnonymous(text: string): ReplyError
+  readonly isReadOnly: boolean
+  /**
+   * How many channels and patterns it has subscribed to. With RESP2 a subscribed client cannot
+   * distinguish answers from messages, so most commands are refused.
+   */
+  readonly subscriptions: number
+  readonly version: number
+}
+
+/**
+ * Parses a command's arguments, without the key, and returns the command's effect as a function of
+ * the key's value. The function can run on its own or in a transaction. It runs again if another
+ * client has changed the key in the meantime.
+ * @throws ReplyError for arguments that are wrong for every value.
+ */
+export type KeyPlan = (
+  args: readonly Buffer[],
+  context: PlanContext,
+  /** Used only in error messages. */
+  key: Buffer,
+) => KeyOperation<Reply>
+
+/**
+ * A command's effect on several keys, which is applied atomically. Its arguments were parsed
+ * before.
+ */
+export type MultiKeyOperation = (keys: AtomicKeys) => Reply
 
 /** Describes a command for `COMMAND` and its relatives, and implements it. */
 export interface CommandSpec {

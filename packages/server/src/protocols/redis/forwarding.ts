@@ -9,6 +9,7 @@ import { NotForwarded } from '../../replication/transactions/forwarding'
 import type { Elsewhere } from '../../replication/transactions/transaction-job'
 import type { Caller, CommandSpec } from './command'
 import { Encoded, type Reply, ReplyError } from './protocol/reply'
+import { FORWARDED_BYTES_MAX } from './resp-gateway'
 
 /**
  * If clients of several nodes keep changing the same keys, the nodes' atomic operations interrupt
@@ -64,8 +65,6 @@ export interface ForwardedAnswer {
   readonly changed: readonly Buffer[]
 }
 
-/** Larger commands are not passed on, and larger answers are declined. Both must fit in a frame. */
-export const FORWARDED_BYTES_MAX: number = 1024 * 1024
 /** Each word, key or reply counts this much besides its own bytes. */
 export const PART_BYTES = 16
 const CHANNELS_MAX = 256

@@ -5,8 +5,6 @@ import { ReplyError } from './protocol/reply'
 import { replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
 
-/** At most this many keys of one command are read or written at the same time. */
-export const PARALLEL_KEYS_MAX = 128
 /** In an answer, each value needs at most this many bytes besides its own. */
 const REPLY_OVERHEAD_BYTES = 16
 

@@ -14,43 +14,13 @@ import type { FoundCollection, FoundValue, KeyOperation } from '../../services/k
 import type { UpdateOptions } from '../../services/keys/key-service'
 import { KEY } from './arguments/command-arguments'
 import { parseCursor, parseScan } from './arguments/data-arguments'
-import type { CommandSpec } from './command'
+import type { CommandSpec, KeyPlan } from './command'
 import { changeKey, forwarderFor } from './forwarding'
 import { isLong } from './protocol/long-reply'
 import { Encoded, type Reply } from './protocol/reply'
 import type { RespGateway } from './resp-gateway'
 import type { RespSession } from './resp-session'
 import { valueText } from './value-text'
-
-/** What the plan of a command may use besides the key's value. */
-export interface PlanContext {
-  readonly wallMs: number
-  readonly valueBytesMax: number
-  /** Returns a random number from a uniform distribution, 0 <= n < 1. */
-  readonly unit: () => number
-  /** Whether all nodes support consumer groups. Other nodes refuse streams that have any. */
-  readonly canGroup: boolean
-  /** Whether collections may take the large form, and so have no size limit. */
-  readonly canBeLarge: boolean
-  /**
-   * Called with the number of entries that were removed only because a stream had reached its size
-   * limit.
-   */
-  readonly onSqueezed: (entries: number) => void
-}
-
-/**
- * Parses a command's arguments, without the key, and returns the command's effect as a function of
- * the key's value. The function can run on its own or in a transaction. It runs again if another
- * client has changed the key in the meantime.
- * @throws ReplyError for arguments that are wrong for every value.
- */
-export type KeyPlan = (
-  args: readonly Buffer[],
-  context: PlanContext,
-  /** Used only in error messages. */
-  key: Buffer,
-) => KeyOperation<Reply>
 
 export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
   readonly plan: KeyPlan

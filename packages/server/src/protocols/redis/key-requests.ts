@@ -30,10 +30,6 @@ export const BeginResult = Object.freeze({
 })
 export type BeginResult = (typeof BeginResult)[keyof typeof BeginResult]
 
-/**
- * An MSET takes this path with at most this many keys, because it compares each with all others.
- */
-export const PLAIN_KEYS_MAX = 64
 /** The cells of a larger MSET wait for the budget one by one. */
 const MANY_BYTES_MAX = 256 * 1024
 
@@ -271,39 +267,6 @@ class ManyWrites implements Requester {
     if (written + errors.length < count) return
     if (errors.length === 0) owner.onWritten(number)
     else owner.onFailed(number, partlyDone(gravestOf(errors), written, count, 'set'))
-  }
-}
-
-/** At most this many reads are gathered: a memtable prefetches no more keys at a time. */
-export const GATHERED_MAX = 64
-
-/**
- * Consecutive GETs of one pipeline that this node can answer itself. Because the store knows all
- * their keys in advance, it waits for memory only once. All connections share one list, which is
- * empty between events. Pure.
- */
-export class GatheredReads {
-  count = 0
-  /** Key i is `source[from[i]..to[i])`. */
-  source: Buffer = Buffer.alloc(0)
-  readonly from = new Uint32Array(GATHERED_MAX)
-  readonly to = new Uint32Array(GATHERED_MAX)
-  readonly partitions = new Uint32Array(GATHERED_MAX)
-  readonly hashes = new Float64Array(GATHERED_MAX)
-
-  constructor(private readonly countMax: number) {
-    invariant(countMax >= 1 && countMax <= GATHERED_MAX, 'the gathered reads fit in their lists')
-  }
-
-  /** @returns whether the list is now full. */
-  add(from: number, to: number, partition: number, hash: number): boolean {
-    const { count } = this
-    this.from[count] = from
-    this.to[count] = to
-    this.partitions[count] = partition
-    this.hashes[count] = hash
-    this.count = count + 1
-    return this.count === this.countMax
   }
 }
 

@@ -1,15 +1,10 @@
 import { parseInteger, refusal } from '@cassiopeia/protocol'
 import type { AtomicKeys } from '../../services/keys/transaction-keys'
+import type { MultiKeyOperation } from './command'
 import { type Caller, type Command, type CommandSpec, planOn } from './command'
 import { forwarderFor } from './forwarding'
-import type { Reply, ReplyError } from './protocol/reply'
+import type { ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf } from './protocol/reply-errors'
-
-/**
- * A command's effect on several keys, which is applied atomically. Its arguments were parsed
- * before.
- */
-export type MultiKeyOperation = (keys: AtomicKeys) => Reply
 
 /**
  * Returns a command's effect, for transactions and scripts.

@@ -3,6 +3,7 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { BudgetWaiter } from '../../services/keys/request-budget'
 import { ChangeChains } from './change-chains'
 import { checkCommand } from './check-command'
+import type { FindCommand } from './command'
 import { Command, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
 import { type PlainName, plainNameOf, plainTtlMs, type Request } from './protocol/plain-request'
@@ -15,6 +16,7 @@ import type { RespSession } from './resp-session'
 import type { SessionLogin } from './session-login'
 import { SessionTurn, takesTurn } from './session-turn'
 import { findSubcommand } from './subcommands'
+import type { Transaction } from './transaction'
 import { wholeRequest, withWholeKeys } from './whole-keys'
 
 /**
@@ -45,6 +47,11 @@ const NEVER_REFUSED: ReadonlySet<string> = new Set([
   'select',
 ])
 
+interface DispatchedSession extends RespSession {
+  readonly auth: SessionLogin
+  transaction: Transaction | undefined
+}
+
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
  * GETs, SETs and MSETs go to `KeyRequests`. All others are commands from `commands/`, which run
@@ -62,8 +69,9 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
    * @param serve Lets the session try its requests again, after they have waited for their turn.
    */
   constructor(
-    private readonly session: RespSession,
+    private readonly session: DispatchedSession,
     private readonly reader: RequestReader,
+    private readonly findCommand: FindCommand,
     serve: () => void,
   ) {
     this.gateway = session.gateway
@@ -165,7 +173,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private run(): boolean {
     const { reader, session, writer } = this
     const { order } = writer
-    const found = this.gateway.findCommand(reader, session)
+    const found = this.findCommand(reader, session)
     const isQueued = found instanceof Command && this.shouldQueue(found)
     const hash =
       found instanceof Error || isQueued ? NO_KEY : found.hashOf(reader, session.keyspace)

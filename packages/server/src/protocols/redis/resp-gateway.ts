@@ -1,5 +1,4 @@
 import {
-  type Connection,
   type Ports,
   type Random,
   type RepeatedLines,
@@ -22,47 +21,60 @@ import type { KeyService } from '../../services/keys/key-service'
 import type { NodeContext } from '../../services/keys/node-context'
 import { RequestBudget } from '../../services/keys/request-budget'
 import { RereadKeys } from './blank-keys'
-import { CHAIN_BYTES_MAX } from './change-chains'
-import type { Command } from './command'
-import { FORWARDED_BYTES_MAX } from './forwarding'
-import { PARALLEL_KEYS_MAX } from './key-batch'
-import type { PlanContext } from './key-command'
-import { GATHERED_MAX, GatheredReads, PLAIN_KEYS_MAX } from './key-requests'
+import type { ClientState } from './client-state'
+import { GATHERED_MAX, GatheredReads } from './gathered-reads'
 import { KeyWaiters } from './key-waiters'
 import { KNOWN_BYTES_MAX, KnownReplies } from './known-replies'
 import type { OtherNodes } from './other-nodes'
-import type { ReplyError } from './protocol/reply'
 import { ReplyPages } from './protocol/reply-buffer'
 import { ErrorCounts } from './protocol/reply-errors'
-import type { RequestLimits, RequestReader } from './protocol/request-reader'
+import type { RequestLimits } from './protocol/request-reader'
 import type { AnnouncementPorts } from './pubsub/announcer'
-import { Channels } from './pubsub/channels'
+import { Channels, type Subscriber } from './pubsub/channels'
 import { KeyspaceEvents } from './pubsub/keyspace-events'
 import { RemoteSubscribers } from './pubsub/remote-subscribers'
 import { UnreadMessages } from './pubsub/unread-messages'
-import { RespSession } from './resp-session'
 import { Settings } from './settings'
 
-/**
- * Finds the command that a request names.
- * @returns an error if the client may not run it now.
- */
-export type FindCommand = (request: RequestReader, asker: ClientStatus) => Command | ReplyError
-
-/** The state of a connection that decides which commands it may run. */
-export interface ClientStatus {
-  readonly isAuthorized: boolean
-  /** The error for a command of a client that has not authenticated. */
-  refuseAnonymous(text: string): ReplyError
-  readonly isReadOnly: boolean
+/** What the plan of a command may use besides the key's value. */
+export interface PlanContext {
+  readonly wallMs: number
+  readonly valueBytesMax: number
+  /** Returns a random number from a uniform distribution, 0 <= n < 1. */
+  readonly unit: () => number
+  /** Whether all nodes support consumer groups. Other nodes refuse streams that have any. */
+  readonly canGroup: boolean
+  /** Whether collections may take the large form, and so have no size limit. */
+  readonly canBeLarge: boolean
   /**
-   * How many channels and patterns it has subscribed to. With RESP2 a subscribed client cannot
-   * distinguish answers from messages, so most commands are refused.
+   * Called with the number of entries that were removed only because a stream had reached its size
+   * limit.
    */
-  readonly subscriptions: number
-  readonly version: number
+  readonly onSqueezed: (entries: number) => void
 }
 
+/** A connection, as the gateway and `CLIENT LIST` see it. */
+export interface ConnectedClient extends ClientState, Pick<Subscriber, 'login' | 'deliver'> {
+  readonly id: number
+  readonly remote: string
+  readonly startedMs: number
+  readonly isAuthorized: boolean
+  readonly closed: boolean
+  readonly outputBytes: number
+  readonly writer: { readonly isIdle: boolean }
+  leave(why: CassioError): void
+  quit(): void
+  goOn(): void
+}
+
+/** No command joins a chain whose requests have this size, because a header lists their changes. */
+const CHAIN_BYTES_MAX = 256 * 1024
+/** Larger commands are not passed on, and larger answers are declined. Both must fit in a frame. */
+export const FORWARDED_BYTES_MAX: number = 1024 * 1024
+/** At most this many keys of one command are read or written at the same time. */
+export const PARALLEL_KEYS_MAX = 128
+/** `KeyRequests` takes an MSET with at most this many keys, because it compares all pairs. */
+const PLAIN_KEYS_MAX = 64
 /** Limits for clients that have not authenticated yet. AUTH and HELLO need no more. */
 const ANONYMOUS_LIMITS: RequestLimits = {
   argumentsMax: 10,
@@ -87,9 +99,9 @@ const LENT_BYTES_MIN = 256 * 1024
 const REQUEST_OVERHEAD_BYTES = 1024 * 1024
 
 /**
- * What all clients of the Redis protocol share. `RespSession` is one client, `RequestReader` splits
- * its bytes into requests, `ReplyOrder` keeps answers in the order of the requests, and `commands/`
- * contains the commands.
+ * What all clients of the Redis protocol share. `RespConnection` is one client, `RequestReader`
+ * splits its bytes into requests, `ReplyOrder` keeps answers in the order of the requests, and
+ * `commands/` contains the commands.
  *
  * @see docs/guides/redis.md
  */
@@ -100,7 +112,7 @@ export class RespGateway {
   /** The connections whose next request waits for its turn. */
   readonly line = new WaitQueue(true)
   readonly keyService: KeyService
-  readonly sessions = new Set<RespSession>()
+  readonly sessions = new Set<ConnectedClient>()
   readonly errors = new ErrorCounts()
   readonly timers: Timers
   readonly time: LoopTime
@@ -138,14 +150,13 @@ export class RespGateway {
   /** The size of all such answers that wait for their commit. */
   forwardedAnswerBytes = 0
   /** The clients that have not authenticated yet, each with a timer that disconnects it. */
-  private readonly anonymous = new Map<RespSession, Timer>()
+  private readonly anonymous = new Map<ConnectedClient, Timer>()
   private lastId = 0
   private readonly limits: RequestLimits
 
   constructor(
     readonly node: NodeContext,
     readonly others: OtherNodes,
-    readonly findCommand: FindCommand,
     ports: Pick<Ports, 'tuning'> & AnnouncementPorts,
   ) {
     const tuning = tuningOf(ports)
@@ -263,10 +274,11 @@ export class RespGateway {
     return isAuthorized ? this.node.settings.outputPauseBytes : ANONYMOUS_OUTPUT_BYTES_MAX
   }
 
-  adopt(connection: Connection): RespSession {
+  /** @param create Makes the session of a new connection, with its id. */
+  adopt<Session extends ConnectedClient>(create: (id: number) => Session): Session {
     this.lastId += 1
     this.node.counters.connections += 1
-    const session = new RespSession(this.lastId, connection, this)
+    const session = create(this.lastId)
     this.sessions.add(session)
     this.observe(session)
     return session
@@ -276,7 +288,7 @@ export class RespGateway {
    * Disconnects a client that does not authenticate within `handshakeTimeoutMs`. Call this again
    * when it has, and to begin that time again.
    */
-  observe(session: RespSession): void {
+  observe(session: ConnectedClient): void {
     this.anonymous.get(session)?.cancel()
     this.anonymous.delete(session)
     if (session.isAuthorized || session.closed) return
@@ -301,7 +313,7 @@ export class RespGateway {
     }
   }
 
-  forget(session: RespSession): void {
+  forget(session: ConnectedClient): void {
     this.channels.forget(session)
     this.sessions.delete(session)
     this.anonymous.get(session)?.cancel()

@@ -1,4 +1,4 @@
-import { PARALLEL_KEYS_MAX } from '../../../src/protocols/redis/key-batch'
+import { PARALLEL_KEYS_MAX } from '../../../src/protocols/redis/resp-gateway'
 import { KeyService } from '../../../src/services/keys/key-service'
 import { withCluster } from '../../node/support'
 import { RespClient } from './resp-client'

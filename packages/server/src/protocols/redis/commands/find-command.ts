@@ -1,8 +1,7 @@
 import { readOnlyNode, refusal, shown, wrongCount } from '@cassiopeia/protocol'
-import type { Command } from '../command'
+import type { ClientStatus, Command } from '../command'
 import type { ReplyError } from '../protocol/reply'
 import type { RequestReader } from '../protocol/request-reader'
-import type { ClientStatus } from '../resp-gateway'
 import { COMMANDS } from './.'
 import { unsupported } from './common/unsupported'
 

@@ -1,7 +1,7 @@
 import { CassioError, ConsistencyLevel, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import { epochIn } from '../../../replication/coordinator/keyspace-rules'
 import type { TransactionKeys } from '../../../services/keys/transaction-keys'
-import type { Caller } from '../command'
+import type { Caller, MultiKeyOperation } from '../command'
 import {
   type ForwardedAnswer,
   type ForwardedCommands,
@@ -9,7 +9,7 @@ import {
   type Origin,
   PART_BYTES,
 } from '../forwarding'
-import { CommandRunner, keysOf, type MultiKeyOperation, operationOf } from '../multi-key-command'
+import { CommandRunner, keysOf, operationOf } from '../multi-key-command'
 import { encodeReply, ReplyError, type RespVersion } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
 import { TurnLimit } from '../turn-limit'

@@ -3,7 +3,7 @@ import { sortedSetRanges as ranges, smallSortedSet as sorted } from '@cassiopeia
 import { refusal, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { parseIndex } from '../../arguments/data-arguments'
-import type { MultiKeyOperation } from '../../multi-key-command'
+import type { MultiKeyOperation } from '../../command'
 import { Double, NO_ARRAY, type Reply } from '../../protocol/reply'
 import { popping, pushing } from '../lists/list-operations'
 import { changingSorted } from '../sorted-sets/sorted-set-operations'

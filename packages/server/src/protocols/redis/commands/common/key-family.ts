@@ -1,6 +1,6 @@
 import { KEY } from '../../arguments/command-arguments'
-import type { CommandSpec } from '../../command'
-import { type KeyPlan, runOnKey } from '../../key-command'
+import type { CommandSpec, KeyPlan } from '../../command'
+import { runOnKey } from '../../key-command'
 import {
   findSubcommand,
   help,

@@ -7,9 +7,9 @@ import {
   type KeyOperation,
 } from '../../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
-import type { CommandSpec } from '../../command'
+import type { CommandSpec, MultiKeyOperation } from '../../command'
 import { forEach, ReplySizeLimit } from '../../key-batch'
-import { keysOf, type MultiKeyOperation } from '../../multi-key-command'
+import { keysOf } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 

@@ -2,6 +2,7 @@ import { ownRefusal, parseInteger, refusal, shown, syntaxError } from '@cassiope
 import { argument, block, many, oneOf, optional, word } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
 import { OK, type Reply, Verbatim } from '../../protocol/reply'
+import type { ConnectedClient, RespGateway } from '../../resp-gateway'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommands } from '../../subcommands'
 
@@ -20,7 +21,7 @@ const SUBCOMMANDS: Subcommands = {
   info: {
     arity: 2,
     summary: 'Returns information about this connection.',
-    run: (session) => new Verbatim(`${describe(session)}\n`),
+    run: (session) => new Verbatim(`${describe(session.gateway, session)}\n`),
   },
   list: {
     arity: -2,
@@ -86,29 +87,31 @@ function parseName(bytes: Buffer, what: string): string {
 
 function list(session: RespSession, [filter, ...values]: Buffer[]): Reply {
   const { user, permissions } = session.login
-  const isShown = (each: RespSession) => permissions.has('users') || each.login.user === user
+  const isShown = (each: ConnectedClient) => permissions.has('users') || each.login.user === user
   const sessions = [...session.gateway.sessions].filter(isShown)
   const by = filter?.toString('latin1').toLowerCase()
-  if (by === undefined) return lines(sessions)
+  if (by === undefined) return lines(session, sessions)
   if (by === 'type' && values.length === 1) {
     const type = values[0]!.toString('latin1').toLowerCase()
     if (!TYPES.includes(type)) throw refusal(`Unknown client type '${shown(values[0]!)}'`)
-    return lines(type === 'normal' ? sessions : [])
+    return lines(session, type === 'normal' ? sessions : [])
   }
   if (by !== 'id' || values.length === 0) throw syntaxError()
   const ids = values.map((value) => parseInteger(value, 'Invalid client ID'))
   const byId = new Map(sessions.map((each) => [BigInt(each.id), each]))
-  return lines([...new Set(ids)].flatMap((id) => byId.get(id) ?? []))
+  return lines(
+    session,
+    [...new Set(ids)].flatMap((id) => byId.get(id) ?? []),
+  )
 }
 
-function lines(sessions: readonly RespSession[]): Verbatim {
-  return new Verbatim(sessions.map((session) => `${describe(session)}\n`).join(''))
+function lines({ gateway }: RespSession, sessions: readonly ConnectedClient[]): Verbatim {
+  return new Verbatim(sessions.map((session) => `${describe(gateway, session)}\n`).join(''))
 }
 
 /** Describes a connection in one line of `field=value`, which tools parse. */
-function describe(session: RespSession): string {
-  const { id, remote, name, library, version, gateway, startedMs, receivedMs, lastCommand } =
-    session
+function describe(gateway: RespGateway, session: ConnectedClient): string {
+  const { id, remote, name, library, version, startedMs, receivedMs, lastCommand } = session
   const nowMs = gateway.node.nowMs()
   const fields = {
     id,

@@ -1,6 +1,6 @@
 import { refusal } from '@cassiopeia/protocol'
-import type { CommandSpec } from '../../command'
-import { type MultiKeyOperation, multiKeyCommand } from '../../multi-key-command'
+import type { CommandSpec, MultiKeyOperation } from '../../command'
+import { multiKeyCommand } from '../../multi-key-command'
 import { OK } from '../../protocol/reply'
 import { TWO_KEYS } from '../lists/list-moves'
 import { COPY_COMMAND, MOVE_COMMAND } from './copy'

@@ -1,8 +1,8 @@
 import type { Side } from '@cassiopeia/collections'
 import { syntaxError } from '@cassiopeia/protocol'
 import { argument, oneOf, word } from '../../arguments/command-arguments'
-import type { CommandSpec } from '../../command'
-import { type MultiKeyOperation, multiKeyCommand } from '../../multi-key-command'
+import type { CommandSpec, MultiKeyOperation } from '../../command'
+import { multiKeyCommand } from '../../multi-key-command'
 import { popping, pushing, rotating } from './list-operations'
 
 const SOURCE = { name: 'source', type: 'key' } as const

@@ -33,8 +33,7 @@ import {
   parseIdArgument,
   wordOf,
 } from '../../arguments/stream-arguments'
-import type { CommandSpec } from '../../command'
-import type { KeyPlan } from '../../key-command'
+import type { CommandSpec, KeyPlan } from '../../command'
 import { NO_ARRAY, OK, type Reply, ReplyError } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { changingStream, readingStream, streamCommand } from './stream-operations'

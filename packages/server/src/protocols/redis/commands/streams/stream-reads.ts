@@ -34,11 +34,10 @@ import {
   parseIdArgument,
   wordOf,
 } from '../../arguments/stream-arguments'
-import type { CommandSpec } from '../../command'
+import type { CommandSpec, MultiKeyOperation } from '../../command'
 import { changeKey, type Forwarder, forwarderFor } from '../../forwarding'
 import { forEach, ReplySizeLimit } from '../../key-batch'
 import { typeOf } from '../../key-command'
-import type { MultiKeyOperation } from '../../multi-key-command'
 import { isLong } from '../../protocol/long-reply'
 import {
   Encoded,

@@ -28,8 +28,7 @@ import {
   TRIM,
   wordOf,
 } from '../../arguments/stream-arguments'
-import type { CommandSpec } from '../../command'
-import type { KeyPlan } from '../../key-command'
+import type { CommandSpec, KeyPlan } from '../../command'
 import { NO_ARRAY, OK, type Reply } from '../../protocol/reply'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
 

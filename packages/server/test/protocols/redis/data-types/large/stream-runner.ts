@@ -6,12 +6,9 @@ import { STREAM_GROUP_COMMANDS } from '../../../../../src/protocols/redis/comman
 import { STREAM_INFO_COMMANDS } from '../../../../../src/protocols/redis/commands/streams/stream-info'
 import { STREAM_READ_COMMANDS } from '../../../../../src/protocols/redis/commands/streams/stream-reads'
 import { STREAM_COMMANDS } from '../../../../../src/protocols/redis/commands/streams/streams'
-import {
-  type KeyCommandSpec,
-  nextOf,
-  type PlanContext,
-} from '../../../../../src/protocols/redis/key-command'
+import { type KeyCommandSpec, nextOf } from '../../../../../src/protocols/redis/key-command'
 import { encodeReply, ReplyError } from '../../../../../src/protocols/redis/protocol/reply'
+import type { PlanContext } from '../../../../../src/protocols/redis/resp-gateway'
 import type { RespSession } from '../../../../../src/protocols/redis/resp-session'
 import type { TransactionKeys } from '../../../../../src/services/keys/transaction-keys'
 import {
