@@ -47,6 +47,8 @@ const CHANCES = 2
  * Damage has limited effects. A block hides its own cells, and a piece of the index those of its
  * section. A filter, locator or outline hides none. The index of format 1, the top index or the
  * footer hide the whole table. Each damaged piece is reported once and not read again.
+ *
+ * `writer/` makes tables, and `filters/` has the structures that rule out keys without a read.
  */
 export class Table implements PieceSource {
   /** Only in format 1: built once range scans have often searched this table. */

@@ -109,6 +109,9 @@ interface Passed {
  * Changes the members of the cluster. Any node accepts these calls and forwards them to the leader
  * of the voters. The leader proposes the change of the cluster map to the voters, and then moves
  * partitions until they are where the placement has them.
+ *
+ * `plan/` computes a change, and `rebalance/` moves the partitions. `backups/` edits what the map
+ * records about backups.
  */
 export class MembersService {
   private readonly rebalancer: Rebalancer

@@ -1,51 +1,50 @@
-import { type Ports } from '@cassiopeia/env'
-import { type Timers } from '@cassiopeia/env'
-import { type ConsistencyCode } from '@cassiopeia/protocol'
-import { ConsistencyLevel } from '@cassiopeia/protocol'
-import { cellKeyLength } from '@cassiopeia/protocol'
-import { cellKind } from '@cassiopeia/protocol'
-import { cellValue } from '@cassiopeia/protocol'
-import { HEADER_KIND } from '@cassiopeia/protocol'
-import { HeaderField } from '@cassiopeia/protocol'
-import { isHomeIn } from '@cassiopeia/protocol'
-import { keyHash } from '@cassiopeia/protocol'
-import { keyspaceIdOfKey } from '@cassiopeia/protocol'
-import { keyspaceNumber } from '@cassiopeia/protocol'
-import { NO_STAMP } from '@cassiopeia/protocol'
-import { partitionOfToken } from '@cassiopeia/protocol'
-import { type StoredValue } from '@cassiopeia/protocol'
-import { stampTextMs } from '@cassiopeia/protocol'
-import { tokenOfPartition } from '@cassiopeia/protocol'
-import { type Remembered } from './element-session'
-import { type SessionHost } from './element-session'
-import { type SessionMode } from './element-session'
-import { firstCellValue } from '@cassiopeia/collections'
-import { HeaderValue } from '@cassiopeia/collections'
-import { headerOf } from '@cassiopeia/collections'
-import { ChangeList } from '@cassiopeia/collections'
-import { cellBytesOf } from '@cassiopeia/collections'
-import { Generation } from '@cassiopeia/collections'
-import { Header } from '@cassiopeia/collections'
-import { listedBytesOf } from '@cassiopeia/collections'
-import { ConcurrencyLimit } from '@cassiopeia/env'
-import { tuningOf } from '@cassiopeia/env'
+import {
+  ChangeList,
+  cellBytesOf,
+  firstCellValue,
+  Generation,
+  Header,
+  HeaderValue,
+  headerOf,
+  listedBytesOf,
+} from '@cassiopeia/collections'
+import { ConcurrencyLimit, type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
-import { CELL_HEADER_BYTES } from '@cassiopeia/protocol'
-import { type CellStore } from '@cassiopeia/storage'
-import { type Stamper } from '../../base/clock/stamper'
+import {
+  CELL_HEADER_BYTES,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  cellKeyLength,
+  cellKind,
+  cellValue,
+  HEADER_KIND,
+  HeaderField,
+  isHomeIn,
+  keyHash,
+  keyspaceIdOfKey,
+  keyspaceNumber,
+  NO_STAMP,
+  partitionOfToken,
+  type StoredValue,
+  stampTextMs,
+  tokenOfPartition,
+} from '@cassiopeia/protocol'
+import type { CellStore } from '@cassiopeia/storage'
+import type { Stamper } from '../../base/clock/stamper'
 import { usesShortcut } from '../../base/common/shortcuts'
-import { type ClusterView } from '../../cluster/topology/cluster-view'
-import { type LocalReplica } from '../replica/local-replica'
-import { type PlacedCell } from '../replica/local-replica'
-import { type PartitionAccess } from '../replica/slice'
-import { MUTATION_BYTES_MAX } from '../replica/slice'
-import { type CellSource } from './element-reader'
-import { ElementSession } from './element-session'
-import { type WriterLimits } from './element-writer'
-import { ElementWriter } from './element-writer'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { LocalReplica, PlacedCell } from '../replica/local-replica'
+import { MUTATION_BYTES_MAX, type PartitionAccess } from '../replica/slice'
+import type { CellSource } from './element-reader'
+import {
+  ElementSession,
+  type Remembered,
+  type SessionHost,
+  type SessionMode,
+} from './element-session'
+import { ElementWriter, type WriterLimits } from './element-writer'
 import { GenerationMemory } from './generation-memory'
-import { LONG_SCANS_MAX } from './long-scans'
-import { SHORT_SCAN_ELEMENTS } from './long-scans'
+import { LONG_SCANS_MAX, SHORT_SCAN_ELEMENTS } from './long-scans'
 import { LISTED_BYTES_MAX } from './open-collection'
 import { OwnCells } from './own-cells'
 

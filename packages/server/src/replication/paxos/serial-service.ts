@@ -114,6 +114,10 @@ export interface SoleNodeParts {
 /**
  * Atomic operations on this node. It coordinates them, and takes part as a replica in those that
  * other nodes coordinate.
+ *
+ * - `operations/` applies operations to the cell of a key.
+ * - `proposer/` runs rounds, and `acceptor/` answers them. `steps/` has the messages between them.
+ * - `home/` keeps the rounds of a cluster with several datacenters in the key's home.
  */
 export class SerialService {
   /** Called when an operation has found a transaction's lock. */

@@ -1,31 +1,32 @@
-import { BACKUP_LEASE_PREFIX } from '@cassiopeia/protocol'
-import { CassioError } from '@cassiopeia/protocol'
-import { checkNotColocated } from '@cassiopeia/protocol'
-import { checkSizes } from '@cassiopeia/protocol'
-import { type GivenValue } from '@cassiopeia/protocol'
-import { inKeyspace } from '@cassiopeia/protocol'
-import { isKeyspaceId } from '@cassiopeia/protocol'
-import { KEY_KINDS } from '@cassiopeia/protocol'
-import { keyspaceIdOfKey } from '@cassiopeia/protocol'
-import { kindOfKey } from '@cassiopeia/protocol'
-import { LEASE_KEYS_MAX } from '@cassiopeia/protocol'
-import { LEASE_NAME_BYTES_MAX } from '@cassiopeia/protocol'
-import { LEASE_TTL_MS } from '@cassiopeia/protocol'
-import { LEASE_WRITES_MAX } from '@cassiopeia/protocol'
-import { type LeaseSessionParams } from '@cassiopeia/protocol'
-import { type LeasesParams } from '@cassiopeia/protocol'
-import { type LeaseTakeParams } from '@cassiopeia/protocol'
-import { type LeaseWriteParams } from '@cassiopeia/protocol'
-import { leaseNameFault } from '@cassiopeia/protocol'
-import { type Permissions } from '@cassiopeia/protocol'
-import { withoutKeyspace } from '@cassiopeia/protocol'
+import {
+  BACKUP_LEASE_PREFIX,
+  CassioError,
+  checkNotColocated,
+  checkSizes,
+  type GivenValue,
+  inKeyspace,
+  isFence,
+  isKeyspaceId,
+  KEY_KINDS,
+  keysOfSession,
+  keyspaceIdOfKey,
+  kindOfKey,
+  LEASE_KEYS_MAX,
+  LEASE_NAME_BYTES_MAX,
+  LEASE_TTL_MS,
+  LEASE_WRITES_MAX,
+  type LeaseSession,
+  type LeaseSessionParams,
+  type LeasesParams,
+  type LeaseTakeParams,
+  type LeaseWriteParams,
+  leaseNameFault,
+  type Permissions,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { keyText } from '../../cluster/access/key-text'
-import { type Login } from '../../cluster/access/login'
-import { isStamp } from '../keys/serial-call'
-import { isValue } from '../keys/serial-call'
-import { isFence } from '@cassiopeia/protocol'
-import { type LeaseSession } from '@cassiopeia/protocol'
-import { keysOfSession } from '@cassiopeia/protocol'
+import type { Login } from '../../cluster/access/login'
+import { isStamp, isValue } from '../keys/serial-call'
 
 /** Parses and validates the parameters of clients' calls. The parsers throw CASSIO_INVALID. */
 

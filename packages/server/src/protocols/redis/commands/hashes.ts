@@ -1,27 +1,18 @@
-import { argument } from '../arguments/command-arguments'
-import { block } from '../arguments/command-arguments'
-import { many } from '../arguments/command-arguments'
-import { optional } from '../arguments/command-arguments'
-import { VALUE } from '../arguments/command-arguments'
-import { word } from '../arguments/command-arguments'
+import {
+  smallHash as hash,
+  isMember,
+  largeHash as large,
+  removeMembers,
+  scanMembers,
+  seedOnce,
+} from '@cassiopeia/collections'
+import { DataType, parseInteger, syntaxError, wrongCount } from '@cassiopeia/protocol'
+import { argument, block, many, optional, VALUE, word } from '../arguments/command-arguments'
 import { parseIndex } from '../arguments/data-arguments'
-import { type CommandSpec } from '../command'
-import { DataType } from '@cassiopeia/protocol'
-import { scanMembers } from '@cassiopeia/collections'
-import { isMember } from '@cassiopeia/collections'
-import { removeMembers } from '@cassiopeia/collections'
-import { seedOnce } from '@cassiopeia/collections'
+import type { CommandSpec, KeyPlan } from '../command'
 import { inForms } from '../in-forms'
-import { type KeyPlan } from '../command'
 import { keyCommandsOf } from '../key-command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { syntaxError } from '@cassiopeia/protocol'
-import { wrongCount } from '@cassiopeia/protocol'
-import { OK } from '../protocol/reply'
-import { Pairs } from '../protocol/reply'
-import { type Reply } from '../protocol/reply'
-import { smallHash as hash } from '@cassiopeia/collections'
-import { largeHash as large } from '@cassiopeia/collections'
+import { OK, Pairs, type Reply } from '../protocol/reply'
 
 const command = keyCommandsOf('hash', /^(hdel|hsetnx)$/)
 

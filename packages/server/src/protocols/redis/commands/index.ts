@@ -72,6 +72,10 @@ const SPECS = [
   ...CASSIOPEIA_COMMANDS,
 ]
 
+/**
+ * All commands, by name. The subfolders are the groups of Redis' own manual, and `common/` has what
+ * several groups share.
+ */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
   [...SPECS, commandCommand(SPECS)].map((spec) => [spec.name, new Command(spec)]),
 )

@@ -1,33 +1,26 @@
-import { DataType } from '@cassiopeia/protocol'
-import { type KeyOperation } from '../../../../services/keys/key-operation'
-import { argument } from '../../arguments/command-arguments'
-import { block } from '../../arguments/command-arguments'
-import { many } from '../../arguments/command-arguments'
-import { oneOf } from '../../arguments/command-arguments'
-import { optional } from '../../arguments/command-arguments'
-import { word } from '../../arguments/command-arguments'
-import { parseCountFrom } from '../../arguments/data-arguments'
-import { parseIndex } from '../../arguments/data-arguments'
-import { parseLexRange } from '../../arguments/data-arguments'
-import { parseScore } from '../../arguments/data-arguments'
-import { parseScoreRange } from '../../arguments/data-arguments'
-import { type CommandSpec } from '../../command'
-import { LargeSortedSet } from '@cassiopeia/collections'
-import { type ScoredMember } from '@cassiopeia/collections'
-import { type Present } from '@cassiopeia/collections'
+import {
+  LargeSortedSet,
+  type Present,
+  sortedSetRanges as ranges,
+  type ScoredMember,
+  smallSortedSet as sorted,
+} from '@cassiopeia/collections'
+import { DataType, refusal, syntaxError } from '@cassiopeia/protocol'
+import type { KeyOperation } from '../../../../services/keys/key-operation'
+import { argument, block, many, oneOf, optional, word } from '../../arguments/command-arguments'
+import {
+  parseCountFrom,
+  parseIndex,
+  parseLexRange,
+  parseScore,
+  parseScoreRange,
+} from '../../arguments/data-arguments'
+import type { CommandSpec, KeyPlan } from '../../command'
 import { inForms } from '../../in-forms'
-import { type KeyPlan } from '../../command'
 import { keyCommandsOf } from '../../key-command'
-import { refusal } from '@cassiopeia/protocol'
-import { syntaxError } from '@cassiopeia/protocol'
-import { Double } from '../../protocol/reply'
-import { Pairs } from '../../protocol/reply'
-import { type Reply } from '../../protocol/reply'
-import { changingSorted } from './sorted-set-operations'
-import { readingSorted } from './sorted-set-operations'
+import { Double, Pairs, type Reply } from '../../protocol/reply'
+import { changingSorted, readingSorted } from './sorted-set-operations'
 import { RANGE_COMMANDS } from './sorted-set-ranges'
-import { smallSortedSet as sorted } from '@cassiopeia/collections'
-import { sortedSetRanges as ranges } from '@cassiopeia/collections'
 
 const MEMBER = argument('member')
 const SCORE = argument('score', 'double')

@@ -1,26 +1,25 @@
-import { valueLengthError } from '@cassiopeia/protocol'
-import { type KeyOperation } from '../../../../services/keys/key-operation'
-import { argument } from '../../arguments/command-arguments'
-import { block } from '../../arguments/command-arguments'
-import { KEY } from '../../arguments/command-arguments'
-import { many } from '../../arguments/command-arguments'
-import { oneOf } from '../../arguments/command-arguments'
-import { optional } from '../../arguments/command-arguments'
-import { word } from '../../arguments/command-arguments'
-import { type CommandSpec } from '../../command'
-import { type BitFieldStep } from '@cassiopeia/collections'
-import { type BitFieldType } from '@cassiopeia/collections'
-import { bitfield } from '@cassiopeia/collections'
-import { type Overflow } from '@cassiopeia/collections'
-import { keyCommandsOf } from '../../key-command'
-import { textOf } from '../../key-command'
-import { textValue } from '../../key-command'
+import {
+  type BitFieldStep,
+  type BitFieldType,
+  bitfield,
+  bitmap as bits,
+  type Overflow,
+} from '@cassiopeia/collections'
+import { parseInteger, refusal, syntaxError, valueLengthError } from '@cassiopeia/protocol'
+import type { KeyOperation } from '../../../../services/keys/key-operation'
+import {
+  argument,
+  block,
+  KEY,
+  many,
+  oneOf,
+  optional,
+  word,
+} from '../../arguments/command-arguments'
+import type { CommandSpec } from '../../command'
+import { keyCommandsOf, textOf, textValue } from '../../key-command'
 import { multiKeyCommand } from '../../multi-key-command'
-import { parseInteger } from '@cassiopeia/protocol'
-import { refusal } from '@cassiopeia/protocol'
-import { syntaxError } from '@cassiopeia/protocol'
-import { type Reply } from '../../protocol/reply'
-import { bitmap as bits } from '@cassiopeia/collections'
+import type { Reply } from '../../protocol/reply'
 
 const command = keyCommandsOf('string')
 
