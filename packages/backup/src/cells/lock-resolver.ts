@@ -1,15 +1,12 @@
 import {
   CELL_STAMP_AT,
-  CellFlag,
-  cellExpiryMs,
-  cellFlags,
   cellKey,
-  cellKind,
   cellSize,
   cellValue,
   decodeTransactionRecord,
   isTombstone,
   KeyMap,
+  liveValueOf,
   makeSerialCell,
   ownerAfter,
   STAMP_BYTES,
@@ -73,7 +70,7 @@ export class LockResolver {
     const outcome = this.outcomeIn(lock!.recordKey.toString('latin1'))
     const isCommitted = outcome?.transaction === lock!.transaction
     const written = isCommitted ? outcome.writes.get(key.toString('latin1')) : undefined
-    const old = valueUnderLock(cells, at)
+    const old = liveValueOf(cells, at) ?? null
     const value = written === undefined ? old : written
     const stampAt = at + CELL_STAMP_AT
     const change = written !== undefined && {
@@ -107,10 +104,4 @@ function decodeOutcome(bytes: Buffer): Outcome {
     transaction,
     writes: new KeyMap(writes.map(({ key, value }) => [key.toString('latin1'), value])),
   }
-}
-
-function valueUnderLock(cells: Buffer, at: number): StoredValue | null {
-  if ((cellFlags(cells, at) & CellFlag.absent) !== 0) return null
-  const expiryMs = cellExpiryMs(cells, at)
-  return { bytes: cellValue(cells, at), kind: cellKind(cells, at), expiryMs }
 }

@@ -1,13 +1,5 @@
 import { partitionOfKey } from '@cassiopeia/placement'
-import {
-  COLOCATED_KEY_PREFIX,
-  colocatedKey,
-  compareKeyOf,
-  HeaderField,
-  keyBeginsWith,
-  keyspaceIdOfKey,
-  STAMP_BYTES,
-} from '@cassiopeia/protocol'
+import { COLOCATED_KEY_PREFIX, compareKeyOf, keyBeginsWith } from '@cassiopeia/protocol'
 import { CellCursor } from '../cells/cell-pages'
 import type { CellSource } from '../cells/cell-source'
 
@@ -16,12 +8,6 @@ const SKIPPED_PAGES_MAX = 64
 
 /** Some cells of a page, one after the other. */
 export type CellRuns = AsyncIterable<Buffer>
-
-/** Returns the bytes with which the keys of a header's elements begin. */
-export function generationPrefix(key: Buffer, header: Buffer): Buffer {
-  const id = header.subarray(HeaderField.generation, HeaderField.generation + STAMP_BYTES)
-  return colocatedKey(header.readUInt32BE(HeaderField.token), id, keyspaceIdOfKey(key))
-}
 
 /**
  * Finds the cells of generations in one pass over a source. The cells of all other generations are

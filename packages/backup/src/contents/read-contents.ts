@@ -1,19 +1,19 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   cellBytes,
-  cellExpiryMs,
   cellKey,
-  cellKind,
   cellSize,
   cellValue,
   FILE_KEY_PREFIX,
-  HEADER_KIND,
+  generationPrefix,
   isDeletedRow,
   isExpired,
+  isHeaderCell,
   isSerial,
   keyBeginsWith,
   keyHash,
   kindOfCell,
+  liveValueOf,
   NEVER,
   serialStateOf,
   writeCell,
@@ -25,7 +25,7 @@ import { keyspaceCells, shareBelow } from '../cells/keyspace-cells'
 import { LockResolver } from '../cells/lock-resolver'
 import type { Scratch } from '../cells/scratch'
 import type { ContentPart, ContentsOptions, SavedFile, SavedKey } from './contents'
-import { GenerationCursor, generationPrefix } from './generations'
+import { GenerationCursor } from './generations'
 import { hasPrefix, visitLiveCells } from './live-cells'
 import { formatPosition, lastKeyOf, offsetAfter, type Position, parsePosition } from './positions'
 import { orderOfFileCell, UploadJoin } from './saved-files'
@@ -137,7 +137,7 @@ class ContentsReader {
       if (leftOut !== undefined && !isSqlMark(cells, at)) leftOut.expired += 1
     } else if (isSerial(cells, at) && serialStateOf(cells, at).owner === 'lease') {
       if (leftOut !== undefined) leftOut.leased += 1
-    } else if (cellKind(cells, at) === HEADER_KIND) this.defer(orderOfHeader(cells, at), cells, at)
+    } else if (isHeaderCell(cells, at)) this.defer(orderOfHeader(cells, at), cells, at)
     else if (hasFence(cells, at)) this.defer(cellKey(cells, at), cells, at)
     else return true
     return false
@@ -181,7 +181,7 @@ class ContentsReader {
           if (keys.length > 0) yield* flush()
           files.push(file)
         } else if (this.isListed(cell)) continue
-        else if (cellKind(cell, 0) === HEADER_KIND) {
+        else if (isHeaderCell(cell, 0)) {
           yield* flush()
           yield* collectionPart(cell, placeOf(at), generations, this.scratch, this.sessions)
         } else {
@@ -208,8 +208,7 @@ class ContentsReader {
 
 /** Its user has deleted the key, so nothing of the user's is left out with it. */
 function isSqlMark(cells: Buffer, at: number): boolean {
-  const [kind, expiryMs] = [cellKind(cells, at), cellExpiryMs(cells, at)]
-  return isDeletedRow(cellKey(cells, at), { kind, bytes: cellValue(cells, at), expiryMs })
+  return isDeletedRow(cellKey(cells, at), liveValueOf(cells, at)!)
 }
 
 function hasFence(cells: Buffer, at: number): boolean {

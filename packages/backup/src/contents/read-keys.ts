@@ -1,11 +1,10 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   cellKey,
-  cellKind,
   cellSize,
-  HEADER_KIND,
   inKeyspace,
   isExpired,
+  isHeaderCell,
   isSerial,
   kindOfCell,
   serialStateOf,
@@ -72,7 +71,7 @@ export async function* readKeys(
         if (!kindOfCell(cell, at).isExported || isExpired(cell, at, nowMs)) return
         if (prefix !== undefined && !hasPrefix(cell, at, prefix)) return
         const last = found.at(-1)
-        if (cellKind(cell, at) === HEADER_KIND || hasInheritedFence(cell, at))
+        if (isHeaderCell(cell, at) || hasInheritedFence(cell, at))
           found.push(cell.subarray(at, at + cellSize(cell, at)))
         else if (Array.isArray(last)) last.push(new CellKey(cell, at))
         else found.push([new CellKey(cell, at)])
@@ -87,7 +86,7 @@ export async function* readKeys(
         // The key of a session keeps its fence, so that it still ends with that session.
         const avoided = isInherited ? sessions : undefined
         const place = placeOf(cellKey(each, 0))
-        if (cellKind(each, 0) === HEADER_KIND) {
+        if (isHeaderCell(each, 0)) {
           yield* collectionPart(each, place, generations, scratch, avoided)
         } else yield { type: 'keys', keys: [new CellKey(each, 0, avoided)], ...place }
       }

@@ -7,6 +7,7 @@ import {
   cellSize,
   cellValue,
   DATA_TYPE_BYTES_MAX,
+  generationPrefix,
   invariant,
   isTombstone,
   withoutKeyspace,
@@ -14,7 +15,7 @@ import {
 import type { Scratch } from '../cells/scratch'
 import { PAGE_BYTES, PAGE_ITEMS } from '../copy/collection-pages'
 import { type Element, Elements, type NameRange } from './elements'
-import { type GenerationCursor, generationPrefix } from './generations'
+import type { GenerationCursor } from './generations'
 
 /** The cells are intact, but the cluster had lost some of a collection's. */
 export class DamagedCollection extends CassioError {}

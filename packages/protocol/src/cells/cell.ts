@@ -95,6 +95,8 @@ export const ValueKind = Object.freeze({
 export const HEADER_KIND = 5
 export type ValueKind = (typeof ValueKind)[keyof typeof ValueKind] | typeof HEADER_KIND
 
+type CellValue = { bytes: Buffer; kind: ValueKind; expiryMs: number }
+
 /** How large a value of this kind may be. */
 export function valueBytesMax(kind: number, maxValueBytes: number): number {
   if (kind === HEADER_KIND) return VALUE_BYTES_MAX
@@ -219,6 +221,27 @@ export function isLocked(cell: Buffer, at: number): boolean {
  */
 export function isExpired(cell: Buffer, at: number, wallMs: number): boolean {
   return (cell[at + FLAGS_AT]! & CellFlag.expires) !== 0 && cellExpiryMs(cell, at) <= wallMs
+}
+
+/** Whether a cell is a tombstone or has expired. A locked cell is neither: see `liveValueOf`. */
+export function isDead(cell: Buffer, at: number, wallMs: number): boolean {
+  return isTombstone(cell, at) || isExpired(cell, at, wallMs)
+}
+
+/** Whether a cell's value is the header of a large collection. */
+export function isHeaderCell(cell: Buffer, at: number): boolean {
+  return cell[at + KIND_AT] === HEADER_KIND
+}
+
+/**
+ * Returns a cell's value as a view, also if the cell is locked. Returns undefined if the key is
+ * deleted, or has expired by `wallMs`. By default nothing has expired.
+ */
+export function liveValueOf(cell: Buffer, at: number, wallMs = 0): CellValue | undefined {
+  if ((cellFlags(cell, at) & (CellFlag.tombstone | CellFlag.absent)) !== 0) return undefined
+  const expiryMs = cellExpiryMs(cell, at)
+  if (expiryMs !== 0 && expiryMs <= wallMs) return undefined
+  return { bytes: cellValue(cell, at), kind: cellKind(cell, at), expiryMs }
 }
 
 /** The key as a view, not a copy. It is valid as long as the cell's buffer keeps these bytes. */

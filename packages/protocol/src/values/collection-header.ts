@@ -1,3 +1,5 @@
+import { colocatedKey } from '../cells/colocated-keys'
+import { keyspaceIdOfKey } from '../cells/keyspace-keys'
 import { readUint48 } from '../common/bytes'
 
 /**
@@ -40,6 +42,12 @@ export function collectionSizeOf(header: Buffer): CollectionSize {
     count: readUint48(header, HeaderField.count),
     bytes: readUint48(header, HeaderField.bytes),
   }
+}
+
+/** Returns the bytes with which the keys of a header's elements begin. */
+export function generationPrefix(key: Buffer, header: Buffer): Buffer {
+  const id = header.subarray(HeaderField.generation, HeaderField.latest)
+  return colocatedKey(header.readUInt32BE(HeaderField.token), id, keyspaceIdOfKey(key))
 }
 
 export function headerFault(what: string): RangeError {

@@ -4,7 +4,7 @@ import {
   cellKeyLength,
   cellSize,
   expiredTombstone,
-  isExpired,
+  isDead,
   isTombstone,
   keyHash,
 } from '@cassiopeia/protocol'
@@ -122,7 +122,7 @@ class DataMerge {
       let writer: TableWriter | undefined
       if (merge.winnerIndex < coverCount) {
         if (merge.partition > lastPartition) break
-      } else if (isTombstone(buffer, at) || isExpired(buffer, at, nowMs)) {
+      } else if (isDead(buffer, at, nowMs)) {
         // A purge must be reported together with the release of its cell.
         if (this.fullAt !== undefined) await this.report(this.fullAt)
         const purges = purger?.purges(buffer, at, merge.partition) ?? false

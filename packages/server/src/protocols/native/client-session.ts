@@ -22,12 +22,12 @@ import {
   EXPIRY_MS_MAX,
   encodeFault,
   Found,
-  HEADER_KIND,
   type Hello,
   hasEmptyTag,
   hasGivenStamp,
   invariant,
   isConsistencyCode,
+  isHeaderCell,
   isTombstone,
   keyHash,
   keyspaceIdOfKey,
@@ -234,7 +234,7 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   onFound(token: number, cell: Buffer, cellAt: number): void {
-    if (cellKind(cell, cellAt) === HEADER_KIND) {
+    if (isHeaderCell(cell, cellAt)) {
       void this.assemble(token, Buffer.from(cellKey(cell, cellAt)), headerIn(cell, cellAt))
       return
     }

@@ -3,7 +3,6 @@ import {
   CassioError,
   CellFlag,
   ConsistencyLevel,
-  cellKind,
   cellValue,
   checkSizes,
   collectionSizeOf,
@@ -11,7 +10,7 @@ import {
   type ExplainParams,
   type Explanation,
   formatStamp,
-  HEADER_KIND,
+  isHeaderCell,
   keyHash,
   type PurgeState,
   type ReplicaVote,
@@ -83,7 +82,7 @@ export class Explainer {
           const vote = Buffer.alloc(VOTE_BYTES)
           writeVote(vote, 0, cell, at)
           const value = cellValue(cell, at)
-          const isHeader = cellKind(cell, at) === HEADER_KIND && value.length > 0
+          const isHeader = isHeaderCell(cell, at) && value.length > 0
           resolve({ vote, valueBytes: isHeader ? collectionSizeOf(value).bytes : value.length })
         },
         onReadFailed(_token: number, error: CassioError): void {

@@ -5,10 +5,9 @@ import {
   cellSize,
   compareKeyOf,
   compareStamps,
-  isExpired,
+  isDead,
   isScanned,
   isSerial,
-  isTombstone,
   KeyMap,
   type PackedPage,
   packedSize,
@@ -66,11 +65,11 @@ export function mergePages(
     if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) return undefined
     const instead = decided?.get(cellKey(buffer, at).toString('latin1'))
     if (instead !== undefined) [buffer, at] = [instead, 0]
-    if (!withDead && (isTombstone(buffer, at) || isExpired(buffer, at, wallMs))) continue
+    if (!withDead && isDead(buffer, at, wallMs)) continue
     if (!isScanned(buffer, at, withHidden)) continue
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
     // Whether a locked cell is deleted or expired is visible only now.
-    if (plain && !withDead && (isTombstone(plain, 0) || isExpired(plain, 0, wallMs))) continue
+    if (plain && !withDead && isDead(plain, 0, wallMs)) continue
     const isFull = page.count >= limits.cells
     // A page with a single cell may have any size.
     const isTooLarge =
@@ -153,15 +152,13 @@ export function hasDisputedKey(
   wallMs: number,
   matters: (key: Buffer) => boolean,
 ): boolean {
-  const isDead = ({ buffer, at }: Pick<PageCursor, 'buffer' | 'at'>) =>
-    isTombstone(buffer, at) || isExpired(buffer, at, wallMs)
   const cursors = shown.map((each) => new PageCursor(each))
   const merged = new SkippingMerge(cursors)
   for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
     const key = cellKey(merged.buffer, merged.at)
     const differs = (each: PageCursor) =>
       !each.ended &&
-      isDead(each) !== isDead(merged) &&
+      isDead(each.buffer, each.at, wallMs) !== isDead(merged.buffer, merged.at, wallMs) &&
       compareKeyOf(each.buffer, each.at, key) === 0
     if (cursors.some(differs) && matters(key)) return true
   }

@@ -15,10 +15,10 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   cellKeyLength,
-  cellKind,
   cellValue,
   HEADER_KIND,
   HeaderField,
+  isHeaderCell,
   isHomeIn,
   keyHash,
   keyspaceIdOfKey,
@@ -174,7 +174,7 @@ export class Headers implements SessionHost {
    * @param isChanged False if the round has only confirmed what it found.
    */
   onDecided(key: Buffer, cell: Buffer, isChanged: boolean): void {
-    if (cellKind(cell, 0) !== HEADER_KIND) return
+    if (!isHeaderCell(cell, 0)) return
     const stored = cellValue(cell, 0)
     if (stored.length < HeaderField.summary) return
     // A short list may stay for ever, and its stamps may be too old for cells by now.

@@ -9,13 +9,12 @@ import {
   cellBytes,
   cellKey,
   cellKeyLength,
-  cellKind,
   cellSize,
   cellWithoutValue,
   type ExpiryFilter,
-  HEADER_KIND,
   HeaderField,
   invariant,
+  isHeaderCell,
   isKeyspaceKey,
   isSerial,
   KEYSPACE_PREFIX_BYTES,
@@ -391,7 +390,7 @@ function recentChangeIn(
     round = Buffer.allocUnsafe(ROUND_BYTES).fill(0)
     round.write(ballot + (parent ?? ballot), 'hex')
   }
-  if (cellKind(plain, 0) === HEADER_KIND) {
+  if (isHeaderCell(plain, 0)) {
     return { cell: withFixedPart(plain), marks: marks | ChangeMark.valueless, round }
   }
   if (plain.length <= JOURNAL_CELL_BYTES_MAX) return { cell: plain, marks, round }

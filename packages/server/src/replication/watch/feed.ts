@@ -8,8 +8,7 @@ import {
   ConsistencyLevel,
   cellKey,
   invariant,
-  isExpired,
-  isTombstone,
+  isDead,
   NO_STAMP,
   type StampText,
   stampText,
@@ -588,7 +587,7 @@ export class Feed {
     if (!isPlain || found !== NO_STAMP) return found
     // Rule 9.
     const nowMs = this.ports.stampTimeMs()
-    const removal = cells.findLastIndex((each) => isTombstone(each, 0) || isExpired(each, 0, nowMs))
+    const removal = cells.findLastIndex((each) => isDead(each, 0, nowMs))
     return stamps[removal] ?? NO_STAMP
   }
 

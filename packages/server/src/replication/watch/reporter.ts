@@ -5,7 +5,7 @@ import {
   cellKind,
   cellValue,
   compareStamps,
-  HEADER_KIND,
+  isHeaderCell,
   KeyMap,
   omittedCell,
   type StampText,
@@ -66,7 +66,7 @@ export class Reporter {
       let latest: ReadonlySet<Change> | undefined
       for (const change of changes) {
         const { cell, isValueless } = change
-        const isHeader = cellKind(cell, 0) === HEADER_KIND
+        const isHeader = isHeaderCell(cell, 0)
         const known = isHeader ? omittedCell(cell) : cell
         const isComplete = isHeader ? this.ports.isTooLarge(cellValue(cell, 0)) : !isValueless
         if (!isComplete) latest ??= latestOfEachKey(changes)
@@ -121,7 +121,7 @@ export class Reporter {
 
   /** @returns the cell with its value. Undefined if it was overwritten, or cannot be read. */
   private async readVersion(cell: Buffer): Promise<Buffer | undefined> {
-    if (cellKind(cell, 0) === HEADER_KIND) return this.withRetries(() => this.ports.assemble(cell))
+    if (isHeaderCell(cell, 0)) return this.withRetries(() => this.ports.assemble(cell))
     const whole = await this.read(cellKey(cell, 0))
     return whole !== undefined && isSameVersion(whole, cell) ? whole : undefined
   }

@@ -30,11 +30,6 @@ export function generationKeysIn(keyspaceId: number): { lower: Buffer; upper: Bu
   return { lower: table, upper: afterPrefix(table)! }
 }
 
-export function prefixOf(header: Buffer, keyspaceId = 0): GenerationPrefix {
-  const generation = header.subarray(HeaderField.generation, HeaderField.generation + STAMP_BYTES)
-  return colocatedKey(header.readUInt32BE(HeaderField.token), generation, keyspaceId)
-}
-
 /** Whether the header at `bytes[at]` refers to a generation. */
 export function refersTo(bytes: Buffer, at: number, prefix: GenerationPrefix): boolean {
   // The token and the generation are adjacent in a header, as they are in a key.

@@ -3,15 +3,14 @@ import {
   cellExpiryMs,
   cellKey,
   cellKeyLength,
-  cellKind,
   cellValue,
   compareKeyOf,
-  HEADER_KIND,
+  generationPrefix,
   HeaderField,
-  keyspaceIdOfKey,
+  isHeaderCell,
   readUint48,
 } from '@cassiopeia/protocol'
-import { type GenerationPrefix, prefixOf, refersTo } from './generation-keys'
+import { type GenerationPrefix, refersTo } from './generation-keys'
 
 /** At most this many headers are remembered, and as many again of very large collections. */
 const HEADERS_MAX = 8_192
@@ -42,7 +41,7 @@ export class KnownHeaders {
 
   /** Called with every cell that the replica takes. */
   onCell(cell: Buffer, at: number, partition: number, hash: number): void {
-    const isHeader = cellKind(cell, at) === HEADER_KIND
+    const isHeader = isHeaderCell(cell, at)
     if (!isHeader && this.byHash.size === 0) return
     const slot = hash & HASH_BITS
     const known = this.byHash.get(slot)
@@ -82,7 +81,7 @@ export class KnownHeaders {
     const known = {
       key,
       partition,
-      prefix: unpooled(prefixOf(header, keyspaceIdOfKey(key))),
+      prefix: unpooled(generationPrefix(key, header)),
       expiryMs: 0,
     }
     this.setExpiry(known, cellExpiryMs(cell, at))

@@ -4,8 +4,7 @@ import {
   cellKey,
   colocatedKey,
   isColocatedKey,
-  isExpired,
-  isTombstone,
+  isDead,
   KEYSPACE_KEY_PREFIX,
   keyBeginsWith,
   spanOf,
@@ -46,7 +45,7 @@ export async function findLeftovers(
   const visit = (cell: Buffer, at: number, partition: number): Visit => {
     if (found.length === LEFTOVERS_MAX) return Visit.stop
     if (reserved.isLeftover(cell, at, partition)) {
-      const isLive = !isTombstone(cell, at) && !isExpired(cell, at, wallMs)
+      const isLive = !isDead(cell, at, wallMs)
       if (isLive) found.push({ key: Buffer.from(cellKey(cell, at)), partition })
       return Visit.next
     }

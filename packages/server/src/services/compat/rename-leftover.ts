@@ -3,10 +3,7 @@ import {
   CELL_STAMP_AT,
   CellFlag,
   cellBytes,
-  cellExpiryMs,
-  cellFlags,
-  cellKind,
-  cellValue,
+  liveValueOf,
   type PageParams,
   reconcile,
   STAMP_BYTES,
@@ -71,7 +68,7 @@ export async function renameLeftover(
   const held = await Promise.all(holders.map((seat) => readFrom(parts, view, seat, leftover)))
   const [newest] = held.flat().sort((a, b) => reconcile(b, 0, a, 0))
   if (newest === undefined) return
-  const value = valueIn(newest, wallMs)
+  const value = liveValueOf(newest, 0, wallMs)
   if (value !== undefined) await storeIfAbsent(parts, renamedKey(key), value)
   const tombstone = Buffer.alloc(cellBytes(key.length, 0))
   writeCell(tombstone, 0, key, NO_VALUE, CellFlag.tombstone, ValueKind.bytes)
@@ -104,14 +101,6 @@ async function readFrom(
       ? await readPage(store, request)
       : parsePageAnswer(await calls.call(view.peers[seat], 'page', request, TIMEOUT_MS), request)
   return unpackCells(page.cells)
-}
-
-/** A cell with a transaction's lock has its value too, and its expiry without the flag. */
-function valueIn(cell: Buffer, wallMs: number): StoredValue | undefined {
-  const expiryMs = cellExpiryMs(cell, 0)
-  const isAbsent = (cellFlags(cell, 0) & (CellFlag.tombstone | CellFlag.absent)) !== 0
-  if (isAbsent || (expiryMs !== 0 && expiryMs <= wallMs)) return undefined
-  return { kind: cellKind(cell, 0), bytes: cellValue(cell, 0), expiryMs }
 }
 
 async function storeIfAbsent(parts: RenameParts, key: Buffer, value: StoredValue): Promise<void> {

@@ -3,11 +3,10 @@ import {
   type CassioError,
   type ConsistencyCode,
   cellKey,
-  cellKind,
   cellSize,
   cellValue,
   collectionSizeOf,
-  HEADER_KIND,
+  isHeaderCell,
   omittedCell,
   type PackedScanPage,
   type ScanPage,
@@ -48,12 +47,12 @@ export async function withoutHeaders(
   if (isPacked ? !hasHeader(given) : !given.some(hasHeader)) return page
   const all = isPacked ? unpackCells(given) : given
   if (terms.keysOnly) {
-    for (const cell of all) if (isHeader(cell)) setCellKind(cell, 0, ValueKind.dataType)
+    for (const cell of all) if (isHeaderCell(cell, 0)) setCellKind(cell, 0, ValueKind.dataType)
     return page
   }
   const kept = terms.omitsLarge ? all : all.slice(0, countFitting(reader, all))
   const read = await Promise.all(
-    kept.map((cell) => (isHeader(cell) ? assemble(reader, cell, terms) : cell)),
+    kept.map((cell) => (isHeaderCell(cell, 0) ? assemble(reader, cell, terms) : cell)),
   )
   const cells = read.filter((cell) => cell !== undefined)
   const next = kept.length === all.length ? page.next : cursorAfter(kept.at(-1)!, terms)
@@ -61,13 +60,9 @@ export async function withoutHeaders(
   return isPacked ? { cells: Buffer.concat(cells), ...rest } : { cells, ...rest }
 }
 
-function isHeader(cell: Buffer): boolean {
-  return cellKind(cell, 0) === HEADER_KIND
-}
-
 function hasHeader(cells: Buffer): boolean {
   for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
-    if (cellKind(cells, at) === HEADER_KIND) return true
+    if (isHeaderCell(cells, at)) return true
   }
   return false
 }
@@ -78,7 +73,7 @@ function countFitting(reader: CollectionReader, cells: readonly Buffer[]): numbe
   let assembled = 0
   for (const [i, cell] of cells.entries()) {
     bytes += cell.length
-    if (isHeader(cell) && !reader.isTooLarge(cellValue(cell, 0))) {
+    if (isHeaderCell(cell, 0) && !reader.isTooLarge(cellValue(cell, 0))) {
       const size = collectionSizeOf(cellValue(cell, 0))
       bytes += size.bytes + size.count * ITEM_BYTES
       assembled += 1

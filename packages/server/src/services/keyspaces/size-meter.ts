@@ -4,8 +4,7 @@ import {
   cellExpiryMs,
   cellRecordBytes,
   cellSize,
-  isExpired,
-  isTombstone,
+  isDead,
   KEYSPACE_PREFIX_BYTES,
   keyspaceNumber,
   kindOfCell,
@@ -106,8 +105,7 @@ export class SizeMeter {
     await store.scanRange({ partitions }, (cell, at, partition) => {
       const size = cellSize(cell, at)
       bytes += size
-      const isLive = !isTombstone(cell, at) && !isExpired(cell, at, wallMs)
-      if (!isLive || kindOfCell(cell, at).quotas === 'none') return Visit.next
+      if (isDead(cell, at, wallMs) || kindOfCell(cell, at).quotas === 'none') return Visit.next
       while (sample[index]!.partition < partition) index += 1
       const measured = sample[index]!
       measured.bytes += size - overhead - cellRecordBytes(cell, at)

@@ -1,7 +1,7 @@
+import { generationPrefix } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import type { SerialService } from '../../../src/replication/paxos/serial-service'
 import { GenerationJudge } from '../../../src/services/collections/generation-judge'
-import { prefixOf } from '../../../src/services/collections/generation-keys'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { askerOf, QUICK } from './support'
@@ -37,7 +37,7 @@ async function judgeOf(cluster: SimulatedCluster, key: string, passedMs?: () => 
       clock: ports.clock,
       deadlineMs: () => ports.time.refresh() + 5_000,
     })
-    return (await cluster.run(judge.judge(prefixOf(header!.bytes)))).state
+    return (await cluster.run(judge.judge(generationPrefix(Buffer.from(key), header!.bytes)))).state
   }
 }
 

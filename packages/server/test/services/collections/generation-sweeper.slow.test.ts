@@ -1,8 +1,8 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { CELL_STAMP_AT, ConsistencyLevel } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, ConsistencyLevel, generationPrefix } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../test/seed'
 import { byTier } from '../../../../../test/tiers'
-import { partitionOfPrefix, prefixOf } from '../../../src/services/collections/generation-keys'
+import { partitionOfPrefix } from '../../../src/services/collections/generation-keys'
 import { withCluster } from '../../node/support'
 import { unstampedCell } from '../../replication/coordinator/partition-cells'
 import { askerOf, colocatedKeysOf, counted, expectCells, numbered, QUICK } from './support'
@@ -68,7 +68,8 @@ describe('generation sweeper', () => {
       const ask = await askerOf(cluster)
       await ask('SADD', 'a', 'x')
       const { context, coordinator } = cluster.node(0)
-      const prefix = prefixOf(
+      const prefix = generationPrefix(
+        Buffer.from('a'),
         (await cluster.run(context.keyService.readLatest(Buffer.from('a'))))!.bytes,
       )
       const late = unstampedCell(Buffer.concat([prefix, Buffer.from('\x02late')]), 'v')

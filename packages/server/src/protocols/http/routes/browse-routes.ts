@@ -1,5 +1,6 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
+  afterPrefix,
   consistencyName,
   invalid,
   keyNotation,
@@ -14,15 +15,7 @@ import { COLLECTION, jsonForm } from '../exchange/json-forms'
 import type { Parameters, ParameterValues } from '../exchange/parameters'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
-import {
-  beginsWith,
-  endOfPrefix,
-  folderOf,
-  KEY_TYPES,
-  type SurveyedKey,
-  sumUp,
-  surveyCell,
-} from './key-survey'
+import { beginsWith, folderOf, KEY_TYPES, type SurveyedKey, sumUp, surveyCell } from './key-survey'
 
 const READ_DEFAULT = 1_000
 const ENTRIES_DEFAULT = 100
@@ -169,7 +162,7 @@ export function browseRoutes(services: HttpServices): readonly Route[] {
     const excepted = parseExcepted(parameters.except)
     const exceptedOf = (key: Buffer) => excepted.find((each) => beginsWith(key, each))
     const { partition, after, isPrefix } = parseCursor(parameters.from, partitionCount(), isByKey)
-    const end = isPrefix ? endOfPrefix(after) : undefined
+    const end = isPrefix ? afterPrefix(after) : undefined
     if (isPrefix && end === undefined) return { read: 0, keys: [], next: undefined }
     const first = isByKey ? 0 : keyspace.number * partitionCount()
     const prefix = keyspace.wholePrefix(parameters.prefix ?? NO_BYTES)

@@ -94,14 +94,6 @@ export function beginsWith(key: Buffer, prefix: Buffer): boolean {
   return prefix.equals(key.subarray(0, prefix.length))
 }
 
-/** Returns the first key after all keys with this prefix; undefined if there is none. */
-export function endOfPrefix(prefix: Buffer): Buffer | undefined {
-  let length = prefix.length
-  while (length > 0 && prefix[length - 1] === 0xff) length -= 1
-  if (length === 0) return undefined
-  return Buffer.concat([prefix.subarray(0, length - 1), Buffer.of(prefix[length - 1]! + 1)])
-}
-
 export interface FolderSum {
   readonly folder: Buffer
   keys: number

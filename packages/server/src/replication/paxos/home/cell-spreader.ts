@@ -1,8 +1,7 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 import {
   cellKey,
-  cellKind,
-  HEADER_KIND,
+  isHeaderCell,
   isLocked,
   KeyMap,
   replicaBits,
@@ -78,7 +77,7 @@ export class CellSpreader {
     this.waiting.set(name, { partition, cell, parent: isSame ? earlier.parent : parent })
     const { heldCells, holdMs } = this.parts.tuning
     if (this.closed || this.waiting.size > heldCells || this.bytes > BYTES_MAX) this.sendAll()
-    else if (cellKind(cell, 0) === HEADER_KIND) this.sendNow([name])
+    else if (isHeaderCell(cell, 0)) this.sendNow([name])
     else this.timer ??= this.parts.timers.after(holdMs, () => this.sendAll())
   }
 

@@ -1,19 +1,14 @@
 import {
   BoundedMap,
   CELL_STAMP_AT,
-  CellFlag,
-  cellExpiryMs,
-  cellFlags,
-  cellKind,
-  cellValue,
   type DoneOperation,
   invariant,
-  isExpired,
   isLocked,
   isSerial,
   isTombstone,
   type KeyLock,
   type KeyOwner,
+  liveValueOf,
   type Moment,
   makeSerialCell,
   momentOf,
@@ -232,7 +227,7 @@ export function advance(input: AdvanceInput): Advance {
   let hasEffect = false
   let isDoneBefore = false
   let keyState: KeyState = {
-    value: liveValue(newest, wallMs),
+    value: newest && liveValueOf(newest, 0, wallMs),
     changed: before.changed,
     fence: before.fence,
     owner: before.owner,
@@ -397,7 +392,8 @@ export function keyStateOf(newest: Buffer | undefined, wallMs: number): KeyState
     ? serialStateOf(newest, 0)
     : recordBefore(newest, NEVER)
   const held = lock && heldLock(lock, false)
-  return { value: liveValue(newest, wallMs), changed, fence, owner, precedence, lock: held }
+  const value = newest && liveValueOf(newest, 0, wallMs)
+  return { value, changed, fence, owner, precedence, lock: held }
 }
 
 export function heldLock({ transaction, recordKey }: KeyLock, isOverwritten: boolean): HeldLock {
@@ -420,16 +416,6 @@ function mustWait({ seesLocks, transaction }: Task, { lock }: KeyState): boolean
 function lockAfter({ lock }: KeyState, effect: Effect): HeldLock | undefined {
   if (effect.lock === undefined) return lock
   return effect.lock === null ? undefined : heldLock(effect.lock, false)
-}
-
-function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | undefined {
-  if (cell === undefined || isTombstone(cell, 0) || isExpired(cell, 0, wallMs)) return undefined
-  if (isLocked(cell, 0)) {
-    const expiryMs = cellExpiryMs(cell, 0)
-    if ((cellFlags(cell, 0) & CellFlag.absent) !== 0) return undefined
-    if (expiryMs > 0 && expiryMs <= wallMs) return undefined
-  }
-  return { bytes: cellValue(cell, 0), kind: cellKind(cell, 0), expiryMs: cellExpiryMs(cell, 0) }
 }
 
 function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord {

@@ -2,9 +2,8 @@ import type { Timer, Timers } from '@cassiopeia/env'
 import {
   CassioError,
   cellKey,
-  cellKind,
-  HEADER_KIND,
   invariant,
+  isHeaderCell,
   NO_STAMP,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
@@ -183,5 +182,5 @@ class PendingChange implements WriteSink {
 }
 
 function asHeader(cell: Buffer | undefined): Buffer | undefined {
-  return cell !== undefined && cellKind(cell, 0) === HEADER_KIND ? cell : undefined
+  return cell !== undefined && isHeaderCell(cell, 0) ? cell : undefined
 }
