@@ -3,27 +3,10 @@
  * Pure.
  */
 
-/** Null if there was no request. */
-export interface Percentiles {
-  readonly p50: number | null
-  readonly p99: number | null
-}
+import type { MemberTraffic as CurrentTraffic, Percentiles } from '@cassiopeia/protocol'
 
-/** Fields are null if the member did not answer. */
-export interface MemberTraffic {
-  readonly id: string
-  readonly address: string
-  readonly uptimeMs: number | null
-  readonly requests: number | null
-  readonly reads: number | null
-  readonly writes: number | null
-  readonly failures: number | null
-  readonly readMs: Percentiles | null
-  readonly writeMs: Percentiles | null
-  readonly keys: number | null
-  readonly dataBytes: number | null
-  readonly memoryBytes: number | null
-  /** The memory of its process. Nodes of earlier releases do not report it. */
+/** Nodes of earlier releases do not report `residentBytes`. */
+export type MemberTraffic = Omit<CurrentTraffic, 'residentBytes'> & {
   readonly residentBytes?: number | null
 }
 

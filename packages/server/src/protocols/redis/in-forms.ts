@@ -4,7 +4,7 @@ import { type DataType, ITEMS_TYPE_AT } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../services/keys/key-operation'
 import { parseScan } from './arguments/data-arguments'
 import { changing, dataOf, inBothForms, reading, scanning } from './key-command'
-import type { Reply } from './protocol/reply'
+import { type Reply, same } from './protocol/reply'
 
 /** Builds operations like their namesakes in key-command.ts, from a function for each form. */
 export interface FormOperations {
@@ -43,8 +43,4 @@ function typeFirst(type: DataType, operation: KeyOperation<Reply>): KeyOperation
     if ((dataOf(found)?.[ITEMS_TYPE_AT] ?? type) !== type) throw wrongType()
     return operation(found)
   }
-}
-
-function same(reply: Reply): Reply {
-  return reply
 }

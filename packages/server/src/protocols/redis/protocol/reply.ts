@@ -165,3 +165,8 @@ function encodeError(error: ReplyError): Buffer {
   const text = error.message.replace(/[\r\n]+$/, '').replace(/[\r\n]/g, ' ')
   return Buffer.from(`-${text}\r\n`)
 }
+
+/** Converts a result that already is the reply. */
+export function same(reply: Reply): Reply {
+  return reply
+}

@@ -21,6 +21,7 @@ import { keyCommandsOf } from '../../key-command'
 import { Double, Pairs, type Reply } from '../../protocol/reply'
 import { changingSorted, readingSorted } from './sorted-set-operations'
 import { RANGE_COMMANDS } from './sorted-set-ranges'
+import { same } from '../../protocol/reply'
 
 const MEMBER = argument('member')
 const SCORE = argument('score', 'double')
@@ -151,10 +152,6 @@ function command(
 ): CommandSpec {
   const since = SINCE[name] ?? '1.2.0'
   return keyCommandsOf('sorted-set', /rem|pop/)(name, arity, flags, since, args, summary, plan)
-}
-
-function same(reply: Reply): Reply {
-  return reply
 }
 
 function score(value: number | null): Reply {

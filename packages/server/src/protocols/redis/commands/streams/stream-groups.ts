@@ -37,6 +37,7 @@ import type { CommandSpec, KeyPlan } from '../../command'
 import { NO_ARRAY, OK, type Reply, ReplyError } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
+import { same } from '../../protocol/reply'
 
 const GROUP = argument('group')
 const CONSUMER = argument('consumer')
@@ -232,10 +233,6 @@ function command(
   { summary, plan }: { readonly summary: string; readonly plan: KeyPlan },
 ): CommandSpec {
   return streamCommand({ name, arity, since, flags, arguments: args, summary, plan })
-}
-
-function same(reply: Reply): Reply {
-  return reply
 }
 
 /**

@@ -29,8 +29,9 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec, KeyPlan } from '../../command'
-import { NO_ARRAY, OK, type Reply } from '../../protocol/reply'
+import { NO_ARRAY, OK } from '../../protocol/reply'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
+import { same } from '../../protocol/reply'
 
 export const STREAM_COMMANDS: readonly CommandSpec[] = [
   command(
@@ -124,10 +125,6 @@ function command(
   plan: KeyPlan,
 ): CommandSpec {
   return streamCommand({ name, arity, since: '5.0.0', flags, arguments: args, summary, plan })
-}
-
-function same(reply: Reply): Reply {
-  return reply
 }
 
 function ranging(name: string, reverse: boolean, summary: string): CommandSpec {
