@@ -1,5 +1,5 @@
 import type { ElementChange, Generation, Header } from '@cassiopeia/collections'
-import { invariant, type StampText } from '@cassiopeia/protocol'
+import { BoundedMap, type StampText } from '@cassiopeia/protocol'
 import { KnownElements } from './known-elements'
 
 /** This node's knowledge of one generation. */
@@ -8,7 +8,7 @@ export interface GenerationState {
   written: StampText
   /** Replaced, and never emptied: operations in progress go on with the former one. */
   known: KnownElements | undefined
-  /** Its share of `GenerationMemory.bytes`. */
+  /** The memory that the state took when it was last used. */
   bytes: number
 }
 
@@ -28,15 +28,20 @@ const NAMES_END = '\u0100'
  * another node has written further cells, all elements are forgotten.
  */
 export class GenerationMemory {
-  private bytes = 0
   /** The least recently used is first. */
-  private readonly states = new Map<string, GenerationState>()
+  private readonly states: BoundedMap<GenerationState>
 
   /** @param keepsElements False: only the stamps are remembered. */
   constructor(
     private readonly bytesMax: number,
     private readonly keepsElements: boolean,
-  ) {}
+  ) {
+    this.states = new BoundedMap({
+      weightMax: bytesMax,
+      weigh: ({ bytes }) => bytes,
+      keepsOne: true,
+    })
+  }
 
   /** Returns a stamp up to which a header's changes are written. */
   writtenOf({ fields: { generation, written } }: Header): StampText {
@@ -76,22 +81,13 @@ export class GenerationMemory {
 
   private touch(id: string, written: StampText): GenerationState {
     const { states, bytesMax } = this
-    const state = states.get(id) ?? { written, known: this.newKnown(), bytes: 0 }
+    const state = states.take(id) ?? { written, known: this.newKnown(), bytes: 0 }
     if (written > state.written || (state.known?.bytes ?? 0) > bytesMax * SHARE_MAX) {
       state.known = this.newKnown()
     }
     if (written > state.written) state.written = written
-    this.bytes -= state.bytes
     state.bytes = STATE_BYTES + (state.known?.bytes ?? 0)
-    this.bytes += state.bytes
-    states.delete(id)
-    for (const [oldest, { bytes }] of states) {
-      if (this.bytes <= bytesMax) break
-      states.delete(oldest)
-      this.bytes -= bytes
-    }
     states.set(id, state)
-    invariant(this.bytes >= state.bytes, 'the size is that of the states')
     return state
   }
 

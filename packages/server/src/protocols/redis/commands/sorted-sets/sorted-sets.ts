@@ -18,10 +18,9 @@ import {
 import type { CommandSpec, KeyPlan } from '../../command'
 import { inForms } from '../../in-forms'
 import { keyCommandsOf } from '../../key-command'
-import { Double, Pairs, type Reply } from '../../protocol/reply'
+import { Double, Pairs, type Reply, same } from '../../protocol/reply'
 import { changingSorted, readingSorted } from './sorted-set-operations'
 import { RANGE_COMMANDS } from './sorted-set-ranges'
-import { same } from '../../protocol/reply'
 
 const MEMBER = argument('member')
 const SCORE = argument('score', 'double')

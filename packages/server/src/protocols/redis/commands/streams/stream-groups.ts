@@ -34,10 +34,9 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec, KeyPlan } from '../../command'
-import { NO_ARRAY, OK, type Reply, ReplyError } from '../../protocol/reply'
+import { NO_ARRAY, OK, type Reply, ReplyError, same } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
-import { same } from '../../protocol/reply'
 
 const GROUP = argument('group')
 const CONSUMER = argument('consumer')

@@ -29,9 +29,8 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec, KeyPlan } from '../../command'
-import { NO_ARRAY, OK } from '../../protocol/reply'
+import { NO_ARRAY, OK, same } from '../../protocol/reply'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
-import { same } from '../../protocol/reply'
 
 export const STREAM_COMMANDS: readonly CommandSpec[] = [
   command(
