@@ -103,7 +103,7 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
         }
       return all(
         replace(ReplicaService, 'refusalOf', timeless('time')),
-        replace(ClientSession, 'admit', timeless('owner')),
+        replace(ClientSession, 'mayBegin', timeless('node')),
       )
     },
   },

@@ -169,6 +169,12 @@ export class Permissions {
     return this.isRoot || this.covers(true, bytes, from, to)
   }
 
+  /** 'update' is to read and to write the key. */
+  mayUse(use: 'read' | 'write' | 'update', key: Uint8Array, from = 0, to = key.length): boolean {
+    if (use !== 'write' && !this.mayRead(key, from, to)) return false
+    return use === 'read' || this.mayWrite(key, from, to)
+  }
+
   /** The readable keys that begin with `prefix`. Scans and watches are limited to these. */
   readableWithin(prefix: Buffer): PrefixSet {
     if (this.isRoot || kindOfKey(prefix).grants !== 'prefix') {

@@ -33,10 +33,6 @@ export const wrongUse = (family: string, subcommand: string) =>
     `unknown subcommand or wrong number of arguments for '${subcommand}'. Try ${family} HELP.`,
   )
 
-/** The error of a read-only node. Redis clients that know several nodes then try another one. */
-export const readOnlyNode = () =>
-  new ReplyError("READONLY You can't write against a read only replica.", 'CASSIO_UNAVAILABLE')
-
 /**
  * Refuses a request that Redis would accept. The text contains our error code, so that programs can
  * tell the difference.

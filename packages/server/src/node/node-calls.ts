@@ -23,7 +23,6 @@ import type { Stamper } from '../base/clock/stamper'
 import { LEVELS, type LevelCode, SERIAL, Verb } from '../base/telemetry/request-times'
 import type { PeerCalls } from '../base/transport/peer-calls'
 import { type AccessCalls, audited } from '../cluster/access/access-calls'
-import { checkCall } from '../cluster/access/check-call'
 import type { Login } from '../cluster/access/login'
 import type { GossipService } from '../cluster/gossip/gossip-service'
 import { SURVEY_PEERS } from '../cluster/members/datacenter-survey'
@@ -33,6 +32,7 @@ import type { MembersService } from '../cluster/members/members-service'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Membership } from '../cluster/topology/membership'
 import { checkReplicas } from '../cluster/topology/peer-interface'
+import { checkKeyspaces, guardCall } from '../protocols/native/call-guards'
 import { checkNames } from '../protocols/native/check-names'
 import { touch } from '../protocols/native/touch'
 import { answerTransaction } from '../protocols/native/transaction-call'
@@ -40,7 +40,7 @@ import { runForwarded } from '../protocols/redis/commands/forwarded-commands'
 import type { Subscribers } from '../protocols/redis/pubsub/channels'
 import type { RespGateway } from '../protocols/redis/resp-gateway'
 import { Explainer, parseKey } from '../replication/coordinator/explainer'
-import { epochIn, type KeyspaceRules } from '../replication/coordinator/keyspace-rules'
+import { epochIn } from '../replication/coordinator/keyspace-rules'
 import { Scanner } from '../replication/coordinator/scanner'
 import { serveCall } from '../replication/paxos/compat/serial-calls'
 import { serveTogether } from '../replication/paxos/compat/served-batches'
@@ -57,7 +57,6 @@ import type { Diagnostics } from '../services/diagnostics/diagnostics'
 import { answerItems } from '../services/keys/items-call'
 import { LineEdits } from '../services/keys/line-edits'
 import type { NodeContext } from '../services/keys/node-context'
-import { readOnlyError } from '../services/keys/read-only'
 import { withoutHeaders } from '../services/keys/scanned-collections'
 import {
   answerSerial,
@@ -124,11 +123,12 @@ export class NodeCalls {
     params: unknown,
     deadlineMs: number,
     login: Login,
+    epoch?: number,
   ): Promise<unknown> {
-    checkCall(login, method, params)
-    checkNames(login, params, this.parts.stamper)
     const { membership, node, accessCalls } = this.parts
-    const { reports, settings, keyService } = node
+    guardCall(node, login, method, params, epoch)
+    checkNames(login, params, this.parts.stamper)
+    const { reports, keyService } = node
     if (method === 'status') return reports.statusOfAll()
     if (method === 'traffic') return reports.trafficOfAll()
     if (method === 'hot-keys') {
@@ -138,13 +138,11 @@ export class NodeCalls {
       this.diagnostics ??= new (loadDiagnostics().Diagnostics)(this.parts.ports)
       return this.diagnostics.answer(method, params, login)
     }
-    const { view } = membership
-    if (view === undefined) throw membership.notFormed()
+    const view = membership.view!
     if (method === 'map') return this.maps.answer(params)
     if (method === 'keyspaces') {
       return this.parts.keyspaces.load().answerClient(params, deadlineMs, login)
     }
-    checkKeyspaces(node.coordinator.shared.keyspaces, params)
     const ofAccess = accessCalls.answerClient(method, params, deadlineMs, login)
     if (ofAccess !== undefined) return ofAccess
     if (method === 'repair' || isLeaderMethod(method)) {
@@ -152,7 +150,6 @@ export class NodeCalls {
       const change = describeChange(method, params)
       return change === undefined ? answer : audited(login, change, answer)
     }
-    if (method === 'touch' && settings.readOnly) throw readOnlyError()
     if (method === 'touch') return touch(keyService, params, node.wallMs(), deadlineMs)
     if (method === 'items') return answerItems(keyService, params, deadlineMs)
     if (method === 'collection-read') {
@@ -307,11 +304,9 @@ export class NodeCalls {
   ): SerialCallOptions {
     const { node } = this.parts
     const { keyspaces } = node.coordinator.shared
-    const { valueBytesMax, readOnly: isReadOnly } = node.settings
     return {
       wallMs: node.wallMs(),
-      valueBytesMax,
-      isReadOnly,
+      valueBytesMax: node.settings.valueBytesMax,
       deadlineMs,
       isFirst,
       lines: this.lines,
@@ -405,20 +400,6 @@ export class NodeCalls {
     checkReplicas(view, epoch!, partitionsOf(view, params))
     return view
   }
-}
-
-/** Checks the keyspaces that a call names. @throws CassioError CASSIO_NO_KEYSPACE. */
-function checkKeyspaces(rules: KeyspaceRules, params: unknown, epoch?: number): void {
-  const { key, prefix, reads, writes } = (params ?? {}) as Readonly<Record<string, unknown>>
-  if (key instanceof Uint8Array) rules.check(key, epoch)
-  for (const list of [reads, writes]) {
-    for (const each of Array.isArray(list) ? list : []) {
-      if (each?.key instanceof Uint8Array) rules.check(each.key, epoch)
-    }
-  }
-  if (!(prefix instanceof Uint8Array) || !isKeyspaceKey(prefix)) return
-  const refusal = rules.refusalById(keyspaceIdOfKey(prefix), epoch)
-  if (refusal !== undefined) throw refusal
 }
 
 /** Returns the partitions that a call names. Whether the call is valid is checked later. */

@@ -396,8 +396,9 @@ export class Node implements AcceptorOwner, MembershipOwner {
     params: unknown,
     deadlineMs: number,
     login = this.access.own,
+    epoch?: number,
   ): Promise<unknown> {
-    return this.services.nodeCalls.answerClient(method, params, deadlineMs, login)
+    return this.services.nodeCalls.answerClient(method, params, deadlineMs, login, epoch)
   }
 
   get isStopping(): boolean {

@@ -6,19 +6,17 @@ import { REDIS_NEEDS } from './needs/redis'
 
 type Fields = Readonly<Record<string, unknown>>
 
+/** Scans and watches are limited to the readable keys, and `AccessCalls` checks each edit. */
+const CHECKED_LATER: ReadonlySet<string> = new Set(['scan', 'scan-by-key', 'watch', 'access'])
+
 /**
- * Checks a client's control call against the table of needs. Scans and watches are not refused
- * here: they are limited to the readable keys where they are served.
+ * Checks a client's call against the table of needs.
  * @throws CassioError as `Login.check`; CASSIO_INVALID for a method without an entry, and for a
  *   colocated key, which not even the root user may name.
  */
 export function checkCall(login: Login, method: string, params: unknown): void {
   const { key, command, action, reads, writes } = (params ?? {}) as Fields
-  if (key instanceof Uint8Array) checkNotColocated(key)
-  for (const list of [reads, writes]) {
-    for (const each of listOf(list))
-      if (each?.key instanceof Uint8Array) checkNotColocated(each.key)
-  }
+  for (const each of keysOfCall(params)) checkNotColocated(each)
   if (login.isUnchecked) return
   const need = Object.hasOwn(CALL_NEEDS, method) ? CALL_NEEDS[method as 'get'] : 'peer'
   if (need === 'peer') {
@@ -38,19 +36,24 @@ export function checkCall(login: Login, method: string, params: unknown): void {
     checkKey('read', key)
   } else if (method === 'serial' && (command as Fields | undefined)?.do === 'collection') {
     checkKey(REDIS_NEEDS[String((command as Fields).name)] === 'write' ? 'write' : 'update', key)
-  } else if (method === 'scan' || method === 'scan-by-key' || method === 'watch') {
+  } else if (CHECKED_LATER.has(method) || (method === 'keyspaces' && action === 'list')) {
     login.check('login', method)
   } else if (need === 'read' || need === 'write' || need === 'update') {
     checkKey(need, key)
-  } else if (method === 'keyspaces' && action === 'list') {
-    login.check('login', method)
-  } else if (method === 'access') {
-    // `AccessCalls` checks the permission when it has read the edit.
-    login.check('login', method)
   } else {
     const isProgress = (method === 'members' || method === 'repair') && action === 'progress'
     login.check(isProgress ? 'metrics' : need, method)
   }
+}
+
+/** Returns the keys that a call names. */
+export function keysOfCall(params: unknown): Uint8Array[] {
+  const { key, reads, writes } = (params ?? {}) as Fields
+  const keys = key instanceof Uint8Array ? [key] : []
+  for (const list of [reads, writes]) {
+    for (const each of listOf(list)) if (each?.key instanceof Uint8Array) keys.push(each.key)
+  }
+  return keys
 }
 
 function listOf(given: unknown): readonly (Fields | undefined)[] {

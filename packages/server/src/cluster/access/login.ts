@@ -122,9 +122,7 @@ export class Login {
     checkNotColocated(bytes, from, to)
     if (this.isUnchecked) return
     const { permissions, owner } = this
-    const isAllowed =
-      (need === 'write' || permissions.mayRead(bytes, from, to)) &&
-      (need === 'read' || permissions.mayWrite(bytes, from, to))
+    const isAllowed = permissions.mayUse(need, bytes, from, to)
     if (!isAllowed) throw this.refuse(need, what, bytes.subarray(from, to))
     if (!owner.audit.coversKey(bytes, from, to)) return
     this.note(need === 'read' ? 'read' : 'write', what, this.describe(bytes.subarray(from, to)))

@@ -5,7 +5,7 @@ import { Login } from '../../cluster/access/login'
 import { needOfRoute } from '../../cluster/access/needs/http'
 import { WaitQueue } from '../../replication/coordinator/wait-queue'
 import type { NodeContext } from '../../services/keys/node-context'
-import { checkRoute } from './exchange/access'
+import { guardRoute } from './exchange/access'
 import { EVENTS } from './exchange/event-stream'
 import { Exchange } from './exchange/exchange'
 import type { HttpSession } from './exchange/http-session'
@@ -27,6 +27,8 @@ const EXCHANGES_MAX = 64
 const GATED_PATHS: ReadonlySet<string> = new Set([
   '/v1/keys/{key...}',
   '/v1/counters/{key...}',
+  '/v1/items/{key...}',
+  '/v1/groups/{key...}',
   '/v1/batch',
 ])
 
@@ -64,7 +66,7 @@ export class Api {
     const found = this.router.find(method, path)
     const query = url.slice(queryAt + 1)
     const pathVariables = found?.pathVariables ?? {}
-    const exchange = new Exchange(request, response, session, pathVariables, this.node.keyspace)
+    const exchange = new Exchange(request, response, session, pathVariables, this.node)
     session.begin(exchange)
     try {
       this.node.transport.time.refresh()
@@ -91,7 +93,7 @@ export class Api {
         if (tracing !== undefined) trace(exchange, route, tracing)
         checkLimits(exchange)
         if (route.parameters.keyspace !== undefined) this.chooseKeyspace(exchange, query)
-        checkRoute(exchange, need)
+        guardRoute(exchange, need, route.use)
         if (!session.admit()) {
           throw new CassioError('CASSIO_OVERLOADED', 'this node has too many clients already')
         }

@@ -30,7 +30,6 @@ import {
   isHeaderCell,
   isTombstone,
   keyHash,
-  keyspaceIdOfKey,
   MessageType,
   NotFound,
   nameOfRepeat,
@@ -62,15 +61,14 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { RequestGate } from '../../replication/coordinator/request-gate'
 import { PAGE_BYTES_MAX } from '../../replication/replica/page-reader'
 import { cellOf, headerIn } from '../../services/keys/collection-reader'
+import { passesGuards, READ_ONLY_ERROR } from '../../services/keys/guards'
 import type { FoundValue } from '../../services/keys/key-operation'
 import type { NodeContext } from '../../services/keys/node-context'
-import { readOnlyError } from '../../services/keys/read-only'
 import { answerCall } from './answer-call'
-import { keyspaceIdsOfCall } from './call-keyspaces'
+import { GATED_METHODS, guardCall, isUnrefused } from './call-guards'
 import { chunkRequester } from './chunk-requester'
 import { decodedBytes } from './decoded-bytes'
 import { putWithStamp } from './given-stamps'
-import { isUnrefused } from './unrefused-calls'
 import { refuseUnbegun, WaitingRequests } from './waiting-requests'
 
 /**
@@ -92,8 +90,6 @@ const KEPT_FRAME_BYTES_MAX = 16 * 1024
  */
 const LEVEL_BITS = 4
 
-/** Calls on keys. They wait at the `RequestGate`, like GET and PUT. */
-const GATED_METHODS: ReadonlySet<string> = new Set(['serial', 'transaction', 'touch'])
 /** Calls besides scans whose answer may be as large as a page. */
 const PAGE_METHODS: ReadonlySet<string> = new Set(['items', 'collection-read', 'cut-page'])
 
@@ -278,12 +274,12 @@ export class ClientSession implements LinkOwner, Requester {
     return refusal !== undefined
   }
 
-  /** Lets a GET or PUT wait for its turn. It is checked only then. */
+  /** Lets a GET or PUT wait for its turn. Its key is checked only then. */
   private wait(type: number, buffer: Buffer, from: number, to: number): void {
     const id = readUint32(buffer, from + Request.id)
+    if (!this.mayBegin(id, buffer, from + Request.deadline)) return
     const deadlineMs = this.deadlineOf(buffer, from + Request.deadline)
-    if (!(this.node.nowMs() <= deadlineMs)) this.refuseLate(id)
-    else if (!this.waiting.add(type, buffer, from, to, deadlineMs)) {
+    if (!this.waiting.add(type, buffer, from, to, deadlineMs)) {
       this.node.counters.overloads += 1
       refuseUnbegun(this.link, id, 'overloaded')
     }
@@ -311,31 +307,31 @@ export class ClientSession implements LinkOwner, Requester {
     }
   }
 
-  /** @returns whether the caller may access the key in these bytes. Otherwise it is refused. */
+  /** @returns whether a GET or PUT of the key in these bytes passes. Otherwise it is refused. */
   private permits(
-    need: 'read' | 'write',
+    use: 'read' | 'write',
     buffer: Buffer,
     requestAt: number,
     from: number,
     to: number,
   ): boolean {
+    const epoch = readUint32(buffer, requestAt + Request.epoch) || undefined
+    if (passesGuards(this.node, this.login, use, buffer, from, to, epoch)) return true
     try {
-      if (buffer[from] === RESERVED_BYTE) {
-        const epoch = readUint32(buffer, requestAt + Request.epoch)
-        const refusal = this.renameRefusalOf([keyspaceIdOfKey(buffer, from, to)], epoch)
-        if (refusal !== undefined) throw refusal
-      }
-      this.login.checkKey(need, need === 'read' ? 'get' : 'put', buffer, from, to)
+      const key = buffer.subarray(from, to)
+      guardCall(this.node, this.login, use === 'read' ? 'get' : 'put', { key }, epoch)
       return true
     } catch (error) {
-      this.refuseWith(readUint32(buffer, requestAt + Request.id), error as CassioError)
+      const id = readUint32(buffer, requestAt + Request.id)
+      this.open(id, to - requestAt, 0)
+      void this.failGuarded(id, error as Error)
       return false
     }
   }
 
-  private renameRefusalOf(ids: readonly number[], epoch: number): CassioError | undefined {
-    const { keyspaces } = this.node.coordinator.shared
-    return ids.map((id) => keyspaces.renameRefusalOf(id, epoch)).find((refusal) => refusal)
+  private async failGuarded(id: number, error: Error): Promise<void> {
+    if (error === READ_ONLY_ERROR) await this.untilPeersDiscovered()
+    this.onFailed(id, error)
   }
 
   /** Answers a GET that has found a large collection. */
@@ -378,11 +374,6 @@ export class ClientSession implements LinkOwner, Requester {
     const level = this.admit(buffer, from, to)
     if (level === undefined) return
     const id = readUint32(buffer, from + Request.id)
-    if (this.node.settings.readOnly) {
-      this.open(id, to - from, level)
-      void this.untilPeersDiscovered().then(() => this.onFailed(id, readOnlyError()))
-      return
-    }
     const sourceAt = from + Request.rest
     const bytes = to - sourceAt
     const keyLength = bytes < CELL_HEADER_BYTES ? 0 : cellKeyLength(buffer, sourceAt)
@@ -464,23 +455,26 @@ export class ClientSession implements LinkOwner, Requester {
     const id = readUint32(buffer, from + Request.id)
     const level = buffer[from + Request.level]!
     const epoch = readUint32(buffer, from + Request.epoch)
-    if (this.requests.has(id)) {
-      this.abandon(`request ${id} is in flight already`)
-    } else if (!isConsistencyCode(level)) {
+    if (!this.mayBegin(id, buffer, from + Request.deadline)) return undefined
+    if (!isConsistencyCode(level)) {
       this.refuse(id, 'CASSIO_INVALID', `unknown consistency level ${level}`)
-    } else if (this.node.isStopping) {
-      this.refuse(id, 'CASSIO_CLOSED', 'the node is stopping')
-    } else if (this.node.epoch === 0) {
-      this.refuseWith(id, this.node.notFormed())
     } else if (epoch !== 0 && this.needsNewMap(epoch)) {
       const message = `the request is of epoch ${epoch}, this node of ${this.node.epoch}`
       this.refuse(id, 'CASSIO_STALE_MAP', message)
-    } else if (!(this.node.nowMs() <= buffer.readDoubleBE(from + Request.deadline))) {
-      this.refuseLate(id)
-    } else {
-      return level
-    }
+    } else return level
     return undefined
+  }
+
+  /** @returns whether a GET, PUT or call may continue. Otherwise it has been answered. */
+  private mayBegin(id: number, bytes: Buffer, deadlineAt: number): boolean {
+    if (this.requests.has(id)) this.abandon(`request ${id} is in flight already`)
+    else if (this.node.isStopping) this.refuse(id, 'CASSIO_CLOSED', 'the node is stopping')
+    else if (this.node.nowMs() <= bytes.readDoubleBE(deadlineAt)) return true
+    else {
+      this.node.counters.expired += 1
+      refuseUnbegun(this.link, id, 'expired')
+    }
+    return false
   }
 
   /**
@@ -524,13 +518,8 @@ export class ClientSession implements LinkOwner, Requester {
       return
     }
     const id = readUint32(body, Call.id)
-    if (this.requests.has(id)) {
-      this.abandon(`request ${id} is in flight already`)
-    } else if (this.node.isStopping) {
-      this.refuse(id, 'CASSIO_CLOSED', 'the node is stopping')
-    } else if (!(this.node.nowMs() <= body.readDoubleBE(Call.deadline))) {
-      this.refuseLate(id)
-    } else if (this.calls >= CALLS_MAX) {
+    if (!this.mayBegin(id, body, Call.deadline)) return
+    if (this.calls >= CALLS_MAX) {
       this.refuse(id, 'CASSIO_OVERLOADED', `${CALLS_MAX} calls are in flight on this connection`)
     } else {
       this.open(id, body.length, 0)
@@ -601,11 +590,7 @@ export class ClientSession implements LinkOwner, Requester {
   ): Promise<unknown> {
     const refusal = this.login.quota?.admitRequest(this.login, !isUnrefused(method, params))
     if (refusal !== undefined) return Promise.reject(refusal)
-    const call = () => {
-      const renamed = epoch && this.renameRefusalOf(keyspaceIdsOfCall(params), epoch)
-      if (renamed) return Promise.reject(renamed)
-      return this.node.call(method, params, deadlineMs, this.login)
-    }
+    const call = () => this.node.call(method, params, deadlineMs, this.login, epoch || undefined)
     if (this.gate.isOpen || !GATED_METHODS.has(method)) return call()
     const isRepeat = (params as { isRepeat?: unknown } | null | undefined)?.isRepeat === true
     return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(() => {
@@ -628,11 +613,6 @@ export class ClientSession implements LinkOwner, Requester {
   /** Returns a request's deadline. Clients may send any number, even infinity. */
   private deadlineOf(bytes: Buffer, at: number): number {
     return Math.min(bytes.readDoubleBE(at), this.node.nowMs() + REQUEST_MS_MAX)
-  }
-
-  private refuseLate(id: number): void {
-    this.node.counters.expired += 1
-    refuseUnbegun(this.link, id, 'expired')
   }
 
   private refuse(id: number, code: CassioError['code'], message: string): void {

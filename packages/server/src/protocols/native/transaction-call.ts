@@ -10,7 +10,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { TransactionCoordinator } from '../../replication/transactions/transaction-coordinator'
 import type { FoundKey, TransactionView } from '../../replication/transactions/transaction-view'
-import { readOnlyError } from '../../services/keys/read-only'
 import { expiring, isStamp, isValue, type SerialCallOptions } from '../../services/keys/serial-call'
 
 const KEYS_MAX = 1_024
@@ -27,7 +26,7 @@ const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 export async function answerTransaction(
   transactions: Pick<TransactionCoordinator, 'run'>,
   given: unknown,
-  { wallMs, valueBytesMax, isReadOnly, deadlineMs, isFirst, keyspaces, epoch }: SerialCallOptions,
+  { wallMs, valueBytesMax, deadlineMs, keyspaces, epoch }: SerialCallOptions,
   forwarder?: (
     deadlineMs: number,
     keys: readonly Buffer[],
@@ -35,7 +34,6 @@ export async function answerTransaction(
   ) => Promise<TransactionAnswer> | undefined,
 ): Promise<TransactionAnswer> {
   const { reads, writes, wantsSnapshot } = parseParams(given)
-  if (isReadOnly && isFirst && writes.length > 0) throw readOnlyError()
   for (const { key } of reads) checkSizes(key)
   for (const { key, value } of writes) checkSizes(key, value?.bytes, value?.kind, valueBytesMax)
   const keys = [...reads, ...writes].map(({ key }) => key)

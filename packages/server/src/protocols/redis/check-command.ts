@@ -2,7 +2,8 @@ import type { CassioError, Permissions } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import type { KeyNeed, Need } from '../../cluster/access/needs/need'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
-import type { CommandSpec } from './command'
+import { checkRequest, type KeyUse } from '../../services/keys/guards'
+import type { Caller, CommandSpec } from './command'
 import { type Demand, demandsOf, isAllowed, rowOf } from './demands'
 import { ReplyError } from './protocol/reply'
 import { isEventChannel } from './pubsub/channel-access'
@@ -11,9 +12,30 @@ const KEYS = 'access one of the keys used as arguments'
 const CHANNELS = 'access one of the channels used as arguments'
 
 /**
- * Checks a request before it runs. Requests of clients, of transactions and of scripts all come
- * here, except for those of `KeyRequests` that are allowed and not audited.
+ * Passes a command through `checkRequest`. Commands of clients, of transactions and of scripts all
+ * come here, except for those of `KeyRequests`.
  * @param args The result of `withWholeKeys`.
+ */
+export function guardCommand(
+  { gateway: { node }, login, isForwarded }: Pick<Caller, 'gateway' | 'login' | 'isForwarded'>,
+  spec: CommandSpec,
+  args: readonly Buffer[],
+  keyspace: ClientKeyspace,
+): void {
+  // A read-only node carries out the writes that another node has accepted.
+  const use = isForwarded === true ? 'read' : useOf(spec)
+  // FLUSHALL is about all keyspaces, so it also works if the client's own has been dropped.
+  const checked = spec.name === 'flushall' ? node.keyspace : keyspace
+  checkRequest(node, use, checked, () => checkCommand(login, spec, args, keyspace))
+}
+
+function useOf({ flags, keys, keysIn }: CommandSpec): KeyUse {
+  if (flags.includes('write')) return 'write'
+  return (keys ?? keysIn) !== undefined || flags.includes('readonly') ? 'read' : 'none'
+}
+
+/**
+ * Checks the grants that a command needs.
  * @throws ReplyError NOPERM; the error of arguments in which the keys cannot be found.
  * @throws CassioError CASSIO_UNAUTHORIZED if the login has ended.
  */

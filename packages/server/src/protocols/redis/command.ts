@@ -16,7 +16,9 @@ import type { Subcommands } from './subcommands'
 export const NO_KEY = Number.NaN
 
 /** The client for which a command runs. It may be connected to another node. */
-export interface Caller extends Pick<RespSession, 'gateway' | 'version' | 'isReadOnly' | 'login'> {
+export interface Caller extends Pick<RespSession, 'gateway' | 'version' | 'login'> {
+  /** Set if the client is another node's. */
+  readonly isForwarded?: boolean
   /** The client's level, unless the client is another node's. */
   readonly level?: ConsistencyCode
   /** Its keyspace, likewise. */
@@ -36,7 +38,6 @@ export interface ClientStatus {
   readonly isAuthorized: boolean
   /** The error for a command of a client that has not authenticated. */
   refuseAnonymous(text: string): ReplyError
-  readonly isReadOnly: boolean
   /**
    * How many channels and patterns it has subscribed to. With RESP2 a subscribed client cannot
    * distinguish answers from messages, so most commands are refused.

@@ -68,10 +68,7 @@ export function isAllowed(
     case 'keyspace':
       return mayFlush(permissions, keyspace)
     case 'key':
-      return (
-        (demand.need === 'write' || permissions.mayRead(demand.name)) &&
-        (demand.need === 'read' || permissions.mayWrite(demand.name))
-      )
+      return permissions.mayUse(demand.need, demand.name)
     case 'publish': {
       const { name } = demand
       return !isEventChannel(name) && permissions.publish.has(name, 0, name.length)

@@ -5,9 +5,8 @@ import {
   type ConsistencyCode,
   expireCell,
   invariant,
-  isColocatedKey,
-  KEY_BYTES_MAX,
   keyHash,
+  sizeFault,
   ValueKind,
   writeCellParts,
 } from '@cassiopeia/protocol'
@@ -40,7 +39,7 @@ interface PlainRequester extends Requester, BudgetWaiter {
 /**
  * Executes GET, MSET, and SET with at most a time to live, which are nearly all requests. They go
  * from the request's bytes to the coordinator and back without allocating an object for each key.
- * There is one instance for each connection.
+ * The caller has asked `passesGuards` for each key. There is one instance for each connection.
  */
 export class KeyRequests {
   /** How many bytes each SET in progress has taken from the node's budget for requests. */
@@ -56,13 +55,13 @@ export class KeyRequests {
   get(level: ConsistencyCode, source: Buffer, from: number, to: number): BeginResult {
     const { gathered, node } = this.gateway
     const { reads, shared } = node.coordinator
-    if (shared.view === undefined || !isPlainKey(source, from, to)) {
+    if (sizeFault(to - from) !== undefined) {
       this.readGathered(level)
       return BeginResult.no
     }
     const hash = keyHash(source, from, to)
     if (!this.order.admits(hash, gathered.count)) return BeginResult.later
-    const partition = partitionOfKeyAt(source, from, to, hash, shared.view.table.partitionBits)
+    const partition = partitionOfKeyAt(source, from, to, hash, shared.view!.table.partitionBits)
     if (!reads.isLocalRead(partition, level)) {
       // The gathered GETs came first, and have no number yet.
       this.readGathered(level)
@@ -167,18 +166,12 @@ export class KeyRequests {
   }
 
   /** Returns the size of the cell for a key and a value; 0 if the general path must refuse them. */
-  private cellSize(
-    { source, starts, ends }: Request,
-    keyIndex: number,
-    valueIndex: number,
-  ): number {
-    const { coordinator, settings } = this.gateway.node
+  private cellSize({ starts, ends }: Request, keyIndex: number, valueIndex: number): number {
     const keyBytes = ends[keyIndex]! - starts[keyIndex]!
     const valueBytes = ends[valueIndex]! - starts[valueIndex]!
-    const isPlain = isPlainKey(source, starts[keyIndex]!, ends[keyIndex]!)
-    const fits = isPlain && valueBytes <= settings.valueBytesMax
-    const mayWrite = coordinator.shared.view !== undefined && !settings.readOnly
-    return fits && mayWrite ? CELL_HEADER_BYTES + keyBytes + valueBytes : 0
+    const { valueBytesMax } = this.gateway.node.settings
+    const fits = sizeFault(keyBytes) === undefined && valueBytes <= valueBytesMax
+    return fits ? CELL_HEADER_BYTES + keyBytes + valueBytes : 0
   }
 
   private takeBudget(bytes: number): boolean {
@@ -268,9 +261,4 @@ class ManyWrites implements Requester {
     if (errors.length === 0) owner.onWritten(number)
     else owner.onFailed(number, partlyDone(gravestOf(errors), written, count, 'set'))
   }
-}
-
-/** Whether a client may use this key, which is then hashed. The general path refuses others. */
-function isPlainKey(source: Buffer, from: number, to: number): boolean {
-  return to > from && to - from <= KEY_BYTES_MAX && !isColocatedKey(source, from, to)
 }

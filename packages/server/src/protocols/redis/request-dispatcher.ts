@@ -1,8 +1,9 @@
 import { isKeyspaceKey } from '@cassiopeia/protocol'
 import type { Requester } from '../../replication/coordinator/operation'
+import { passesGuards } from '../../services/keys/guards'
 import type { BudgetWaiter } from '../../services/keys/request-budget'
 import { ChangeChains } from './change-chains'
-import { checkCommand } from './check-command'
+import { guardCommand } from './check-command'
 import type { FindCommand } from './command'
 import { Command, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
@@ -64,6 +65,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private readonly auth: SessionLogin
   private readonly writer: ReplyWriter
   private readonly turn: SessionTurn
+  /** Whether the request that waits for its turn has been counted for its user's rate. */
+  private isCounted = false
 
   /**
    * @param serve Lets the session try its requests again, after they have waited for their turn.
@@ -124,8 +127,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
 
   private beginInKeyspace(name: PlainName): BeginResult {
     const { reader } = this
-    const { isDropped, prefix } = this.session.keyspace
-    if (isDropped) return BeginResult.no
+    const { prefix } = this.session.keyspace
     const request = wholeRequest(prefix, reader, name === 'mset' ? 2 : reader.count)
     return request === undefined ? BeginResult.no : this.beginPlain(name, request)
   }
@@ -150,23 +152,16 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     return ttlMs > 0 ? keys.set(level, request, name === 'set' ? 2 : 3, ttlMs) : BeginResult.no
   }
 
-  /**
-   * Whether the use of the key in this word is allowed, and neither audited nor limited. The
-   * general path deals with the others.
-   */
+  /** Whether no guard refuses or audits the key in this word. The general path has the others. */
   private mayUseFastPath(name: PlainName, request: Request, index: number): boolean {
     const { source, starts, ends } = request
     const from = starts[index]!
     const to = ends[index]!
     // In keyspace 0 the client has sent these bytes itself.
-    if (isKeyspaceKey(source, from, to) && request === this.reader) return false
-    const { login } = this.auth
-    if (login.isUnchecked) return true
-    const { permissions, quota } = login
-    if (quota?.limits.requestsPerSecond !== undefined) return false
-    if (this.gateway.node.access.audit.coversKey(source, from, to)) return false
-    if (name === 'get') return permissions.mayRead(source, from, to)
-    return permissions.mayWrite(source, from, to)
+    if (request === this.reader && isKeyspaceKey(source, from, to)) return false
+    const use = name === 'get' ? 'read' : 'write'
+    const { epoch } = this.session.keyspace
+    return passesGuards(this.gateway.node, this.auth.login, use, source, from, to, epoch)
   }
 
   /** Runs any other command, through the table of commands. */
@@ -183,11 +178,18 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const isChained = spec?.update !== undefined && this.gateway.usesChains
     const chain = isChained ? this.chains.find(spec, hash, reader) : undefined
     if (chain === undefined ? !order.admits(hash) : order.isFull) return false
-    if (spec !== undefined && takesTurn(spec) && !this.turn.allows(spec)) return false
-    const refusal = this.turn.takeRefusal(spec)
+    const { login } = this.auth
+    const mayCount = found instanceof Command && !this.isCounted
+    const excess = mayCount
+      ? login.quota?.admitRequest(login, !NEVER_REFUSED.has(found.spec.name))
+      : undefined
+    const needsTurn = excess === undefined && spec !== undefined && takesTurn(spec)
+    this.isCounted = needsTurn && !this.turn.allows(spec)
+    if (this.isCounted) return false
+    const refusal = this.turn.takeRefusal(spec) ?? excess
+    if (refusal !== undefined || found instanceof Error) session.transaction?.abort()
     const number = order.begin(hash, reader.bytes)
     if (found instanceof Error) {
-      this.session.transaction?.abort()
       const { refusal: limit } = this.auth
       writer.answer(number, limit === undefined ? found : replyErrorOf(limit))
       return true
@@ -195,11 +197,11 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     session.lastCommand = found.spec.name
     try {
       if (refusal !== undefined) throw refusal
-      if (this.auth.login.quota !== undefined) this.checkRate(found)
       const { keyspace } = session
       const given = reader.argumentsAfter(1)
       const args = isQueued ? given : withWholeKeys(keyspace, found.spec, given)
-      if (!isQueued && !this.auth.login.isUnchecked) this.auth.check(found.spec, args, keyspace)
+      if (!isQueued) guardCommand(session, found.spec, args, keyspace)
+      if (!isQueued && !login.isUnchecked) this.auth.keepIfBlocking(found.spec, args, keyspace)
       if (isChained) {
         this.chains.add(chain, hash, number, found.spec, args)
         return true
@@ -224,20 +226,11 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.onFailed(number, error)
   }
 
-  /** Counts a command of a user with limits. @throws CassioError CASSIO_OVERLOADED. */
-  private checkRate({ spec }: Command): void {
-    const { login } = this.auth
-    const mayRefuse = !NEVER_REFUSED.has(spec.name)
-    const refusal = login.quota!.admitRequest(login, mayRefuse)
-    if (refusal === undefined) return
-    this.session.transaction?.abort()
-    throw refusal
-  }
-
-  /** Between MULTI and EXEC, and for subscribed clients, GET and SET need the general path. */
+  /** In MULTI, for subscribers and for users with a rate, GET and SET need the general path. */
   private get takesPlainRequests(): boolean {
     const isSpecial = this.session.transaction !== undefined || this.session.subscriptions > 0
-    const mayBegin = this.auth.isAuthorized && !this.turn.isRefused
+    const isRated = this.auth.login.quota?.limits.requestsPerSecond !== undefined
+    const mayBegin = this.auth.isAuthorized && !this.turn.isRefused && !isRated
     return mayBegin && !isSpecial && this.gateway.usesPlainRequests
   }
 
@@ -254,7 +247,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     try {
       if (subcommands !== undefined && given.length > 0) findSubcommand(name, subcommands, given)
       const args = withWholeKeys(keyspace, command.spec, given)
-      checkCommand(login, command.spec, args, keyspace)
+      guardCommand(this.session, command.spec, args, keyspace)
       transaction.add(
         command.spec.whenQueued?.(this.session, args) ?? command,
         args,

@@ -100,10 +100,6 @@ export class RespConnection
     return this.auth.isAuthorized
   }
 
-  get isReadOnly(): boolean {
-    return this.gateway.node.settings.readOnly
-  }
-
   get remote(): string {
     return this.connection.remote
   }

@@ -12,7 +12,6 @@ export interface RespSession extends ConnectedClient {
     logIn(user: string, password: Buffer): Promise<void> | undefined
     readonly checkBlocked: (() => void) | undefined
   }
-  readonly isReadOnly: boolean
   readonly isInputEnded: boolean
   readonly tlsRefusal: ReplyError | undefined
   transaction: OpenMulti | undefined

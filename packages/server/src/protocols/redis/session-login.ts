@@ -84,9 +84,8 @@ export class SessionLogin {
     this.replace(this.withinLimit(initialLogin(this.access, this.origin)))
   }
 
-  /** Checks a command that is about to run. @throws as `checkCommand`. */
-  check(spec: CommandSpec, args: readonly Buffer[], keyspace: ClientKeyspace): void {
-    checkCommand(this.login, spec, args, keyspace)
+  /** Keeps a command that is about to run for `checkBlocked`, if the command may block. */
+  keepIfBlocking(spec: CommandSpec, args: readonly Buffer[], keyspace: ClientKeyspace): void {
     const kept = spec.flags.includes('blocking') ? [...args] : undefined
     this.checkBlocked = kept && (() => checkCommand(this.login, spec, kept, keyspace))
   }

@@ -20,7 +20,7 @@ import type { Request } from './protocol/plain-request'
  * Returns a command's arguments with whole keys. Every request of a client or a script comes here
  * once, except for those of `KeyRequests`.
  * @throws CassioError CASSIO_INVALID if the request names a colocated key or spells out the bytes
- *   of a keyspace, whatever its user; CASSIO_NO_KEYSPACE if it has keys in a dropped keyspace.
+ *   of a keyspace, whatever its user.
  */
 export function withWholeKeys(
   keyspace: ClientKeyspace,
@@ -43,11 +43,7 @@ function prefixed(keyspace: ClientKeyspace, spec: CommandSpec, args: Buffer[]): 
   // Keys are recognised by identity, and a script may pass one buffer as both key and value.
   const words = spec.keysIn === undefined ? args : args.map((arg) => arg.subarray())
   const isKey = keyTest(spec, words)
-  return words.map((word, index) => {
-    if (!isKey(word, index)) return word
-    keyspace.check()
-    return keyspace.wholeKey(word)
-  })
+  return words.map((word, index) => (isKey(word, index) ? keyspace.wholeKey(word) : word))
 }
 
 function keyTest(

@@ -24,12 +24,8 @@ import {
  * This rule judges all protocols. The SDK sends its epoch, a `ClientKeyspace` keeps that of Redis
  * or HTTP, and a request in progress keeps `KeyspaceRules.epoch`, because its node may be behind.
  */
-export function servesSince(keyspace: Keyspace, epoch: number): boolean {
-  return keyspace.isDropped !== true && !isRenamedAfter(keyspace, epoch)
-}
-
-function isRenamedAfter({ renamedEpoch = 0 }: Keyspace, epoch: number): boolean {
-  return renamedEpoch > epoch
+export function servesSince({ isDropped, renamedEpoch = 0 }: Keyspace, epoch: number): boolean {
+  return isDropped !== true && renamedEpoch <= epoch
 }
 
 /** Returns the epoch that `KeyspaceRules.forwarded` has added to a call, if there is one. */
@@ -86,18 +82,9 @@ export class KeyspaceRules {
     const keyspace = this.byId(id)
     if (id === 0 || (keyspace !== undefined && servesSince(keyspace, epoch))) return undefined
     if (keyspace === undefined) return noKeyspaceError(this.map, `with the id ${id}`)
-    if (keyspace.isDropped !== true) return this.formerNameError(id)
-    return noKeyspaceError(this.map, `${JSON.stringify(keyspace.name)} any more`)
-  }
-
-  /**
-   * Refuses an SDK client whose map is older than the keyspace's name: see `servesSince`.
-   * @param epoch That of the client's map; 0 if it has none.
-   */
-  renameRefusalOf(id: number, epoch: number): CassioError | undefined {
-    const keyspace = this.byId(id)
-    const isOld = epoch !== 0 && keyspace !== undefined && isRenamedAfter(keyspace, epoch)
-    return isOld ? this.formerNameError(id) : undefined
+    const dropped = `${JSON.stringify(keyspace.name)} any more`
+    const renamed = `with the id ${id} and its former name`
+    return noKeyspaceError(this.map, keyspace.isDropped === true ? dropped : renamed)
   }
 
   /** @throws CassioError `refusalOf`. */
@@ -159,10 +146,6 @@ export class KeyspaceRules {
     if (ttlMs === undefined) return this.expiryOf(key, expiryMs || DEFAULT_EXPIRY)
     if (ttlMs === Number.POSITIVE_INFINITY) return 0
     return Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX)
-  }
-
-  private formerNameError(id: number): CassioError {
-    return noKeyspaceError(this.map, `with the id ${id} and its former name`)
   }
 
   private byId(id: number): Keyspace | undefined {

@@ -10,7 +10,6 @@ import {
 } from '@cassiopeia/protocol'
 import { parseKey } from '../../replication/coordinator/explainer'
 import type { NodeContext } from '../keys/node-context'
-import { readOnlyError } from '../keys/read-only'
 import { isStamp } from '../keys/serial-call'
 import type { TransactionKeys } from '../keys/transaction-keys'
 import { generationOf, Staging } from './staging'
@@ -28,7 +27,6 @@ export async function answerStage(
 ): Promise<StageAnswer> {
   const key = parseKey(given)
   const params = given as StageParams
-  if (node.settings.readOnly) throw readOnlyError()
   node.features.require(FeatureLevel.largeCollections, 'collections above 4 MiB')
   if (!isValid(params)) throw new CassioError('CASSIO_INVALID', 'the request is malformed')
   const { keyspaces } = node.coordinator.shared

@@ -38,7 +38,7 @@ export class ClientKeyspace {
   /** The bytes with which its whole keys begin. Empty for keyspace 0. */
   readonly prefix: Buffer
   /** That of the map in which the client has chosen it. */
-  private readonly epoch: number
+  readonly epoch: number
   private checkedMap: ClusterMap | undefined
   private listed: Keyspace | undefined
 

@@ -40,12 +40,14 @@ export interface NodeContextParts {
   /**
    * Carries out a client's control call, such as `status`, `scan` or `explain`, as far as its login
    * permits.
+   * @param epoch That of the client's map, if it has one.
    */
   readonly call: (
     method: string,
     params: unknown,
     deadlineMs: number,
     login: Login,
+    epoch?: number,
   ) => Promise<unknown>
 }
 

@@ -21,7 +21,6 @@ import type { Effect, KeyState, Task } from '../../replication/paxos/operations/
 import { found, type KeyCommand, perform } from '../../replication/paxos/operations/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { LineEdits, RunOnKey } from './line-edits'
-import { readOnlyError } from './read-only'
 
 const NAME = /^[0-9a-f]{32}$/
 const FENCE = /^[0-9a-f]{16}$/
@@ -44,7 +43,6 @@ const DONE: SerialAnswer = Object.freeze({ applied: true })
 export interface SerialCallOptions {
   readonly wallMs: number
   readonly valueBytesMax: number
-  readonly isReadOnly: boolean
   readonly deadlineMs: number
   /** The call comes from a client, and was not passed on by another node. */
   readonly isFirst: boolean
@@ -69,8 +67,6 @@ export async function answerSerial(
   const parsed = parseParams(notDone)
   const params = options.isFirst ? { ...parsed, ...options.keyspaces.forwarded } : parsed
   const { key, command } = params
-  const isRead = command.do === 'get' || command.do === 'check'
-  if (options.isReadOnly && options.isFirst && !isRead) throw readOnlyError()
   if (command.do === 'set') {
     checkSizes(key, command.value.bytes, command.value.kind, options.valueBytesMax)
   }

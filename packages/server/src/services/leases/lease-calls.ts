@@ -25,8 +25,8 @@ import {
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import type { KeyState } from '../../replication/paxos/operations/advance'
+import { checkWritable } from '../keys/guards'
 import type { NodeContext } from '../keys/node-context'
-import { readOnlyError } from '../keys/read-only'
 import { expiringWithoutDefault, levelIn } from '../keys/serial-call'
 import { FenceRules } from './fence-rules'
 import type { KeySweeper } from './key-sweeper'
@@ -99,7 +99,7 @@ export class LeaseCalls {
     if (method === 'leases') return this.list(parseListParams(params), deadlineMs, login)
     const name = parseLeaseName(params)
     checkName(login, store.keyspaceId, name)
-    if (node.settings.readOnly) throw readOnlyError()
+    checkWritable(node)
     const user = userOf(login)
     const untilMs = this.limited(method, deadlineMs)
     if (method === 'lease-beat') return this.heartbeat(parseSessionParams(params), untilMs, user)

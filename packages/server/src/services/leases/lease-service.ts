@@ -3,8 +3,8 @@ import type { LeaseMethod } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Login } from '../../cluster/access/login'
 import type { SerialService } from '../../replication/paxos/serial-service'
+import { checkWritable } from '../keys/guards'
 import type { NodeContext } from '../keys/node-context'
-import { readOnlyError } from '../keys/read-only'
 import type { LeaseCounts } from '../reports/metric'
 import { KeySweeper, SharedSweep, SWEEP_PEERS, type SweepPeer } from './key-sweeper'
 import { HeartbeatGroups, LeaseCalls, type SharedParts } from './lease-calls'
@@ -87,14 +87,14 @@ export class LeaseService {
 
   /** Serves the call `lease-at-home` of another node. */
   answerForwarded(params: unknown, deadlineMs: number): Promise<unknown> {
-    if (this.node.settings.readOnly) throw readOnlyError()
+    checkWritable(this.node)
     const call = parseForwarded(params)
     return this.withCalls(call.params, (calls) => calls.carryOut(call, deadlineMs))
   }
 
   /** Serves the call `sweep-keys` of another node. */
   sweep(params: unknown): Promise<unknown> {
-    if (this.node.settings.readOnly) throw readOnlyError()
+    checkWritable(this.node)
     const own: SweepPeer = { sweep: ({ ends }) => this.shared.sweeper.sweepShare(ends) }
     return SWEEP_PEERS.answer(own, 'sweep-keys', params)!
   }

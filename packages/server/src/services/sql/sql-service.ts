@@ -8,8 +8,8 @@ import {
 import type { Login } from '../../cluster/access/login'
 import { countsOutside } from '../../replication/paxos/home/home-replicas'
 import { type WatchLevel, watchLevelFor } from '../../replication/watch/watched-replicas'
+import { checkWritable } from '../keys/guards'
 import type { NodeContext } from '../keys/node-context'
-import { readOnlyError } from '../keys/read-only'
 import { AwaitedWrites, hasAfter } from './awaited-writes'
 import { SqlFeeds } from './feeds'
 import { NodeView, type SqlListener, type SqlRequest, type SqlStream } from './node-view'
@@ -105,7 +105,7 @@ export class SqlService {
     const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
     const level = local && ConsistencyLevel.LOCAL_QUORUM
     if (!isWrite) return (await this.open(level).ask(method, local ?? request)).answer
-    if (this.node.settings.readOnly) throw readOnlyError()
+    checkWritable(this.node)
     this.writesInFlight += 1
     try {
       const { answer, seen } = await this.open(ConsistencyLevel.QUORUM).ask(method, request)

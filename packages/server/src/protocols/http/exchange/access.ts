@@ -1,24 +1,31 @@
 import type { Need } from '../../../cluster/access/needs/need'
+import type { KeyUse } from '../../../services/keys/guards'
 import type { Exchange } from './exchange'
 import { HttpProblem } from './problem'
 import { keyIn } from './services'
 
 /**
- * Checks that the caller has what `ROUTE_NEEDS` lists for its route. The check reads no data, so a
- * refusal is the same whether or not the key exists.
- * @throws CassioError CASSIO_FORBIDDEN; HttpProblem 403; as `keyIn`.
+ * Passes a request through the guards, with what `ROUTE_NEEDS` lists for its route. They read no
+ * data, so a refusal is the same whether or not the key exists.
+ * @throws as `checkRequest`; HttpProblem 403; as `keyIn`.
  */
-export function checkRoute(exchange: Exchange, need: Need): void {
-  const { login, what } = exchange
-  if (login.isUnchecked) return
-  if (need === 'write' || need === 'update' || need === 'write-files') {
-    checkNotReadOnlyToken(exchange)
-  }
+export function guardRoute(exchange: Exchange, need: Need, use: KeyUse = useOf(need)): void {
+  exchange.require(use, exchange.login.isUnchecked ? undefined : grantCheckOf(exchange, need))
+}
+
+function useOf(need: Need): KeyUse {
+  if (need === 'write' || need === 'update' || need === 'write-files') return 'write'
+  return need === 'read' || need === 'read-files' ? 'read' : 'none'
+}
+
+function grantCheckOf(exchange: Exchange, need: Need): () => void {
+  const { login, what, pathVariables } = exchange
   const isKeyNeed = need === 'read' || need === 'write' || need === 'update'
-  if (isKeyNeed && exchange.pathVariables.rest !== undefined) {
-    const key = keyIn(exchange)
-    exchange.require(() => login.checkKey(need, what, key))
-  } else exchange.require(() => login.check(need, what))
+  return () => {
+    if (useOf(need) === 'write') checkNotReadOnlyToken(exchange)
+    if (isKeyNeed && pathVariables.rest !== undefined) login.checkKey(need, what, keyIn(exchange))
+    else login.check(need, what)
+  }
 }
 
 /**

@@ -3,6 +3,8 @@ import { CassioError, type Permissions } from '@cassiopeia/protocol'
 import type { Span } from '../../../base/telemetry/tracing'
 import type { Login } from '../../../cluster/access/login'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
+import { checkRequest, type KeyUse } from '../../../services/keys/guards'
+import type { NodeContext } from '../../../services/keys/node-context'
 import { EVENTS, eventText, isSentAsEvent } from './event-stream'
 import { CallerGone, type HttpSession } from './http-session'
 import { type Headers, HttpProblem, PROBLEM_TYPE, problemDocument, problemOf } from './problem'
@@ -30,6 +32,8 @@ export class Exchange {
   /** The checks that the request has passed, and the permissions with which it did. */
   private readonly checks: (() => void)[] = []
   private checked: Permissions | undefined
+  /** Keyspace 0, until the parameter `keyspace` is read. */
+  keyspace: ClientKeyspace
   /** The route's name, for errors and the audit log. It is set along with `login`. */
   what = ''
   /** Set if the request is traced. Its keys must carry the span. */
@@ -49,9 +53,9 @@ export class Exchange {
     readonly session: HttpSession,
     /** The path's variables, still percent-encoded. See `decodePercent`. */
     readonly pathVariables: Readonly<Record<string, string | undefined>>,
-    /** Keyspace 0, until the parameter `keyspace` is read. */
-    public keyspace: ClientKeyspace,
+    private readonly node: NodeContext,
   ) {
+    this.keyspace = node.keyspace
     response.on('drain', () => this.wake())
     response.on('close', () => this.abort())
   }
@@ -94,12 +98,12 @@ export class Exchange {
   }
 
   /**
-   * Runs a check of the caller's permissions. If these change, it runs again before the next part
-   * of the body is taken or the next part of the answer is sent.
+   * Passes the request through `checkRequest`. If the caller's permissions change, `checkGrant` runs
+   * again before the next part of the body is taken or the next part of the answer is sent.
    */
-  require(check: () => void): void {
-    check()
-    this.checks.push(check)
+  require(use: KeyUse, checkGrant: (() => void) | undefined): void {
+    checkRequest(this.node, use, this.keyspace, checkGrant)
+    if (checkGrant !== undefined) this.checks.push(checkGrant)
   }
 
   /**

@@ -1,3 +1,4 @@
+import type { KeyUse } from '../../../services/keys/guards'
 import type { Exchange } from './exchange'
 import type { Parameters, ParameterValues } from './parameters'
 
@@ -30,6 +31,8 @@ export interface Route<P extends Parameters = Parameters> {
   readonly path: string
   readonly summary: string
   readonly parameters: P
+  /** Set if `ROUTE_NEEDS` suggests a write, but only the request's content can tell. */
+  readonly use?: KeyUse
   /** The other headers that the route supports, from HTTP or another protocol. */
   readonly headers?: Readonly<Record<string, string | HeaderDoc>>
   readonly body?: Readonly<Record<string, Schema>>

@@ -1,7 +1,6 @@
 import { Files, type FoundFile } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { NodeFileStore } from '../../../services/files/node-file-store'
-import { readOnlyError } from '../../../services/keys/read-only'
 import type { HttpServices } from '../exchange/services'
 
 /** An upload keeps up to five chunks in memory; a download three, and one in its socket. */
@@ -22,10 +21,8 @@ export class FileServices {
   /**
    * Runs an upload, or another change.
    * @throws CassioError CASSIO_OVERLOADED if there are too many.
-   * @throws CassioError CASSIO_UNAVAILABLE if this node is read-only.
    */
   upload<Result>(run: () => Promise<Result>): Promise<Result> {
-    if (this.services.node.settings.readOnly) throw readOnlyError()
     return this.counted('uploads', 1, run)
   }
 

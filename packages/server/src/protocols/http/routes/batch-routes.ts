@@ -15,7 +15,6 @@ import {
 } from '@cassiopeia/protocol'
 import { READ_BYTES_MAX, tooManyBytes } from '../../../replication/transactions/transaction-view'
 import type { FoundValue } from '../../../services/keys/key-operation'
-import { readOnlyError } from '../../../services/keys/read-only'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { checkNotReadOnlyToken } from '../exchange/access'
 import type { Exchange } from '../exchange/exchange'
@@ -80,12 +79,11 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       if (exchange.span !== undefined) for (const { key } of operations) exchange.span.carry(key)
       const changes = operations.some((each) => each.do !== 'get')
       if (changes) checkNotReadOnlyToken(exchange)
-      exchange.require(() => {
+      exchange.require(changes ? 'write' : 'read', () => {
         for (const { key, next } of operations) {
           exchange.login.checkKey(next === undefined ? 'read' : 'write', exchange.what, key)
         }
       })
-      if (changes && node.settings.readOnly) throw readOnlyError()
       if (atomic) {
         const results = await runAtomic(exchange, operations, deadlineMs, json)
         exchange.send(200, { 'Content-Type': JSON_LINES }, results.map(lineOf).join(''))

@@ -1,5 +1,4 @@
 import { EXPIRY_MS_MAX, ValueKind } from '@cassiopeia/protocol'
-import { readOnlyError } from '../../../services/keys/read-only'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
@@ -42,7 +41,6 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
       409: { doc: 'The sum would not be between min and max. Nothing was changed.' },
     },
     async run(exchange, { by = 1, min, max, ttl, timeout }) {
-      if (node.settings.readOnly) throw readOnlyError()
       const expiryMs =
         ttl === undefined ? undefined : Math.min(Math.floor(node.wallMs()) + ttl, EXPIRY_MS_MAX)
       const command = {

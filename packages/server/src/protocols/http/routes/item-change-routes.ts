@@ -31,6 +31,7 @@ export function itemChangeRoutes(services: HttpServices, redis: RespGateway): re
     path: '/v1/items/{key...}',
     summary: 'Runs Redis commands on the items of a collection, atomically',
     parameters: { keyspace: KEYSPACE, timeout: TIMEOUT },
+    use: 'read',
     body: { 'application/json': COMMANDS },
     needsBody: true,
     answers: {
@@ -43,7 +44,7 @@ export function itemChangeRoutes(services: HttpServices, redis: RespGateway): re
       const { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
       const steps = parseSteps(body)
       const commands = new ItemCommands(redis, key)
-      exchange.require(() => {
+      exchange.require('read', () => {
         const { login, keyspace, what } = exchange
         if (steps.some(({ expected }) => expected !== undefined)) login.checkKey('read', what, key)
         commands.check(steps, login, keyspace)

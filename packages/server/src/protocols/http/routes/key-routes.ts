@@ -7,7 +7,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { FoundValue } from '../../../services/keys/key-operation'
 import type { WriteReceipt } from '../../../services/keys/key-service'
-import { readOnlyError } from '../../../services/keys/read-only'
 import { checkIfMatch, conditionOf, etagOf, etagsOf, isNotModified } from '../exchange/conditions'
 import { type Exchange, preconditionFailed } from '../exchange/exchange'
 import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
@@ -170,11 +169,10 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
   })
 
   function writeCondition(exchange: Exchange, key: Buffer) {
-    if (node.settings.readOnly) throw readOnlyError()
     const when = conditionOf(exchange.header('if-match'), exchange.header('if-none-match'))
     // The outcome shows whether the key has a value, and which version.
     if (when !== undefined) {
-      exchange.require(() =>
+      exchange.require('write', () =>
         exchange.login.checkKey('read', `${exchange.what} with a condition`, key),
       )
     }

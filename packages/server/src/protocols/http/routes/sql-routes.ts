@@ -172,6 +172,8 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
   ]
   return routes.map((each) => ({
     ...each,
+    // `SqlService` asks the guards, so that their errors get Corrosion's fields.
+    use: 'none',
     async run(exchange, parameters) {
       try {
         await each.run(exchange, parameters)

@@ -1,4 +1,4 @@
-import { readOnlyNode, refusal, shown, wrongCount } from '@cassiopeia/protocol'
+import { refusal, shown, wrongCount } from '@cassiopeia/protocol'
 import type { ClientStatus, Command } from '../command'
 import type { ReplyError } from '../protocol/reply'
 import type { RequestReader } from '../protocol/request-reader'
@@ -17,7 +17,7 @@ const ARGUMENTS_SHOWN_MAX = 128
  * @returns an error if the client may not run it now.
  */
 export function findCommand(request: RequestReader, client: ClientStatus): Command | ReplyError {
-  const { isAuthorized, isReadOnly, subscriptions, version } = client
+  const { isAuthorized, subscriptions, version } = client
   const name = request.commandName()
   const command = COMMANDS.get(name)
   if (!isAuthorized && command?.spec.flags.includes('no_auth') !== true) {
@@ -33,7 +33,7 @@ export function findCommand(request: RequestReader, client: ClientStatus): Comma
         'allowed in this context',
     )
   }
-  return isReadOnly && command.spec.flags.includes('write') ? readOnlyNode() : command
+  return command
 }
 
 function unknownCommand(request: RequestReader): ReplyError {

@@ -61,7 +61,7 @@ async function execute(
     lacksChannels ||= origin!.channels === undefined
     return origin!.channels?.find(([name]) => name.equals(channel))?.[1] ?? 0
   }
-  const here: Caller = { gateway, version, isReadOnly: false, login }
+  const here: Caller = { gateway, version, isForwarded: true, login }
   const caller = origin === undefined ? here : { ...here, subscribersOf }
   const parts = commands.map((words) => parseCommand(caller, words))
   const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]

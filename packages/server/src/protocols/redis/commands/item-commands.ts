@@ -2,9 +2,8 @@ import { CassioError, type ConsistencyCode, wrongCount } from '@cassiopeia/proto
 import type { Login } from '../../../cluster/access/login'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import type { KeyOperation } from '../../../services/keys/key-operation'
-import { readOnlyError } from '../../../services/keys/read-only'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
-import { checkCommand } from '../check-command'
+import { guardCommand } from '../check-command'
 import type { CommandSpec } from '../command'
 import { Double, type Reply, ReplyError, Status } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
@@ -43,13 +42,10 @@ export class ItemCommands {
   /** Checks the commands as those of a Redis client are checked. @throws CassioError. */
   check(commands: readonly ItemCommand[], login: Login, keyspace: ClientKeyspace): void {
     const { argumentBytesMax } = this.gateway.limitsFor(true)
+    const caller = { gateway: this.gateway, login }
     try {
       for (const command of commands) {
-        const spec = specOf(command)
-        checkCommand(login, spec, [this.key, ...command.args], keyspace)
-        if (spec.flags.includes('write') && this.gateway.node.settings.readOnly) {
-          throw readOnlyError()
-        }
+        guardCommand(caller, specOf(command), [this.key, ...command.args], keyspace)
         if (command.args.some(({ length }) => length > argumentBytesMax)) {
           const message = `an argument has more than ${argumentBytesMax} bytes`
           throw new CassioError('CASSIO_VALUE_TOO_LARGE', message)

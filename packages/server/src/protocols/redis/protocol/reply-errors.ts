@@ -1,4 +1,5 @@
 import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
+import { READ_ONLY_ERROR } from '../../../services/keys/guards'
 import { NodeRefusal, ReplyError } from './reply'
 
 /**
@@ -17,12 +18,15 @@ const WORDS: Partial<Record<ErrorCode, string>> = Object.freeze({
   // Redis refuses writes like this at its limit of memory, and allows deletes too.
   CASSIO_QUOTA: 'OOM',
 })
+/** Redis clients that know several nodes try another one when they get this text. */
+const READ_ONLY = "READONLY You can't write against a read only replica."
 const REPEATING = /^(?:TRYAGAIN|CLUSTERDOWN) (?=CASSIO_)/
 
 /** Turns an error into one that Redis clients understand, with our error code in the text. */
 export function replyErrorOf(error: Error): ReplyError {
   if (error instanceof ReplyError) return error
   const { code = 'CASSIO_INTERNAL', message, applied } = error as CassioError
+  if (error === READ_ONLY_ERROR) return new ReplyError(READ_ONLY, code)
   if (applied === 'unknown') {
     return new ReplyError(`ERR ${code} ${message}; it may have been applied`, code)
   }

@@ -149,7 +149,7 @@ function hello(session: RespSession, args: Buffer[], from = 1): Reply | Promise<
     ['proto', session.version],
     ['id', session.id],
     ['mode', 'standalone'],
-    ['role', session.isReadOnly ? 'replica' : 'master'],
+    ['role', session.gateway.node.settings.readOnly ? 'replica' : 'master'],
     ['modules', []],
   ])
 }

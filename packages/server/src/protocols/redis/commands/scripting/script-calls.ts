@@ -5,7 +5,7 @@ import type { ScriptCall } from '@cassiopeia/lua'
 import { ownRefusal, refusal } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
-import { checkCommand, firstUnmet } from '../../check-command'
+import { firstUnmet, guardCommand } from '../../check-command'
 import { type Caller, type CommandSpec, planOn } from '../../command'
 import { forwardedBytes } from '../../forwarding'
 import { NodeRefusal, OK, type Reply, type ReplyError, Status } from '../../protocol/reply'
@@ -55,7 +55,7 @@ export function callsOn(
     }
     try {
       args = withWholeKeys(keyspace, spec, args)
-      checkCommand(login, spec, args, keyspace)
+      guardCommand(session, spec, args, keyspace)
       if (name === 'select') {
         keyspace = findKeyspace(session.gateway, args[0]!)
         return OK

@@ -1,5 +1,6 @@
 import { readShebang, type Script } from '@cassiopeia/lua'
-import { readOnlyNode, refusal, withoutKeyspace } from '@cassiopeia/protocol'
+import { refusal, withoutKeyspace } from '@cassiopeia/protocol'
+import { checkWritable } from '../../../../services/keys/guards'
 import { argument, KEY, many, optional } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
 import type { Caller, CommandSpec, MultiKeyOperation } from '../../command'
@@ -111,7 +112,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       seed,
     }
     const isHarmless = isReadOnly || readShebang(script.source).isReadOnly
-    if (!isHarmless && session.isReadOnly) throw readOnlyNode()
+    if (!isHarmless && session.isForwarded !== true) checkWritable(session.gateway.node)
     const scans = new TransactionScans()
     return runIn(session, script, find, { isReadOnly: isHarmless, scans, seed, keyspace })
   }
@@ -130,7 +131,6 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
     keysIn: (args) => parseWords(args).keys,
     // A script names further keys while it runs, so its first word carries the keyspace too.
     withKeyspace: (keyspace, args) => {
-      keyspace.check()
       args[0] = keyspace.wholePrefix(args[0]!)
       return args
     },

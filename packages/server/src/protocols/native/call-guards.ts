@@ -1,0 +1,60 @@
+import { isKeyspaceId, keyspaceIdOfKey } from '@cassiopeia/protocol'
+import { checkCall, keysOfCall } from '../../cluster/access/check-call'
+import type { Login } from '../../cluster/access/login'
+import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
+import { checkRequest, type KeyUse } from '../../services/keys/guards'
+import { isBeatOrLeave } from '../../services/keys/line-edits'
+import type { NodeContext } from '../../services/keys/node-context'
+
+/** Calls that read or change single keys. They wait at the `RequestGate`, like GET and PUT. */
+export const GATED_METHODS: ReadonlySet<string> = new Set([
+  ...['serial', 'transaction', 'touch'],
+  ...['collection-read', 'items', 'stage'],
+])
+/** Calls about the node itself. It answers them before the cluster has formed. */
+const NODE_METHODS = new Set(['status', 'traffic', 'hot-keys', 'log-level', 'profile'])
+const UNREFUSED_METHODS = new Set(['map', 'lease-beat', 'lease-release', 'sql-unsubscribe'])
+
+/**
+ * Whether a call is served above its user's rate. Without these calls a client would lose its
+ * leases, its locks or its way to the nodes, or could not free what it holds.
+ */
+export function isUnrefused(method: string, params: unknown): boolean {
+  if (method !== 'serial') return UNREFUSED_METHODS.has(method)
+  const command = Object(Object(params).command) as { do?: unknown; edit?: unknown }
+  return command.do === 'line' && Buffer.isBuffer(command.edit) && isBeatOrLeave(command.edit)
+}
+
+/**
+ * Passes a call, a GET or a PUT through `checkRequest`. Whether it is valid is checked later.
+ * @param epoch That of the client's map, if it has one.
+ */
+export function guardCall(
+  node: NodeContext,
+  login: Login,
+  method: string,
+  params: unknown,
+  epoch: number | undefined,
+): void {
+  const keyspace = { check: () => checkKeyspaces(node.coordinator.shared.keyspaces, params, epoch) }
+  checkRequest(node, useOf(method, params), keyspace, () => checkCall(login, method, params))
+}
+
+/** Checks the keyspaces that a call names. @throws CassioError CASSIO_NO_KEYSPACE. */
+export function checkKeyspaces(rules: KeyspaceRules, params: unknown, epoch?: number): void {
+  for (const key of keysOfCall(params)) rules.check(key, epoch)
+  const { keyspace, prefix, filter } = Object(params)
+  const bytes: unknown = prefix ?? filter?.prefix ?? filter?.key
+  const id: unknown = bytes instanceof Uint8Array ? keyspaceIdOfKey(bytes) : keyspace
+  const refusal = isKeyspaceId(id) ? rules.refusalById(id, epoch) : undefined
+  if (refusal !== undefined) throw refusal
+}
+
+function useOf(method: string, params: unknown): KeyUse {
+  const { command, writes } = Object(params)
+  if (method === 'serial')
+    return command?.do === 'get' || command?.do === 'check' ? 'read' : 'write'
+  if (method === 'transaction') return writes?.length > 0 ? 'write' : 'read'
+  if (method === 'put' || method === 'touch' || method === 'stage') return 'write'
+  return NODE_METHODS.has(method) ? 'none' : 'read'
+}

@@ -1,0 +1,77 @@
+import { CassioError, isColocatedKey, RESERVED_BYTE } from '@cassiopeia/protocol'
+import type { Login } from '../../cluster/access/login'
+import type { NodeContext } from './node-context'
+
+/**
+ * The guards that a client's request passes, whatever its protocol. The first guard that refuses
+ * decides the error, and the request has had no effect.
+ *
+ * 1. Rate: `UserQuota.admitRequest`. It is first, so that a user's excess fills no queue.
+ * 2. Overload and deadline: a request for keys waits at the `RequestGate`, unless that is open.
+ * 3. Cluster map, keyspace, grant and read-only node: `checkRequest`. These may change while a
+ *    request waits, so they are checked after the wait.
+ * 4. Quota, the node's clock, and the keyspace once more: the coordinators check these below all
+ *    protocols, because they depend on the stored value or on the moment of the write.
+ *
+ * A node that stops refuses only the SDK, which goes on at another node. Other clients are served
+ * until their connections can be closed without an error.
+ */
+
+/** What a request does with keys. Requests with 'none' need no cluster map and no keyspace. */
+export type KeyUse = 'none' | 'read' | 'write'
+
+/** Clients that get this code try another node. Redis has a text of its own for this error. */
+export const READ_ONLY_ERROR: CassioError = new CassioError(
+  'CASSIO_UNAVAILABLE',
+  'this node is read-only and takes no writes',
+  { advice: 'Write through another node; or start this one without --read-only.' },
+)
+
+/**
+ * A grant names a keyspace, so the keyspace is checked first. The grant comes before the read-only
+ * node, so that the audit log has the refusal and the client does not try other nodes in vain.
+ * @param checkGrant Looks the request up in its protocol's table in `access/needs`.
+ * @throws CassioError CASSIO_UNAVAILABLE, CASSIO_NO_KEYSPACE; what `checkGrant` throws.
+ */
+export function checkRequest(
+  node: NodeContext,
+  use: KeyUse,
+  keyspace: { check(): void },
+  checkGrant: (() => void) | undefined,
+): void {
+  if (use !== 'none') {
+    if (node.epoch === 0) throw node.notFormed()
+    keyspace.check()
+  }
+  checkGrant?.()
+  if (use === 'write') checkWritable(node)
+}
+
+/** The end of `checkRequest`, for SQL, leases and scripts, which find out later that they write. */
+export function checkWritable(node: NodeContext): void {
+  if (node.settings.readOnly) throw READ_ONLY_ERROR
+}
+
+/**
+ * Whether `checkRequest` would neither refuse nor audit a plain read or write of the whole key in
+ * `bytes[from..to)`. Fast paths ask this, and leave all other requests to `checkRequest`.
+ * @param epoch That of the map in which the client has found its keyspace, if it has named one.
+ */
+export function passesGuards(
+  node: NodeContext,
+  login: Login,
+  use: 'read' | 'write',
+  bytes: Buffer,
+  from: number,
+  to: number,
+  epoch: number | undefined,
+): boolean {
+  const { view, keyspaces } = node.coordinator.shared
+  if (view === undefined || (use === 'write' && node.settings.readOnly)) return false
+  if (bytes[from] === RESERVED_BYTE) {
+    if (isColocatedKey(bytes, from, to) || keyspaces.refusalOf(bytes, from, to, epoch)) return false
+  }
+  if (login.isUnchecked) return true
+  const isAllowed = login.permissions.mayUse(use, bytes, from, to)
+  return isAllowed && !node.access.audit.coversKey(bytes, from, to)
+}
