@@ -1,4 +1,4 @@
-# Settings of the agent. Each flag of `cassio agent --help` can stand here, without its dashes.
+# Settings of the agent. Each flag of `cassio agent --help-all` can stand here, without its dashes.
 # Start it with: systemctl enable --now cassiopeia-agent
 # After a change: systemctl restart cassiopeia-agent
 

@@ -1,5 +1,5 @@
-# Settings of the node that the service runs. Each flag of `cassio node --help` can stand here, without its
-# dashes. After a change: systemctl restart cassiopeia
+# Settings of the node that the service runs. Each flag of `cassio node --help-all` can stand here, without
+# its dashes. After a change: systemctl restart cassiopeia
 
 # Where the node listens. Others, and clients elsewhere, need an address that they can reach, such as 10.0.0.1:9000.
 listen: 127.0.0.1:9000

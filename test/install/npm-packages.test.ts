@@ -245,7 +245,7 @@ describe('npm packages', () => {
     const command = join(directory, 'node_modules', '.bin', 'cassio')
     expect(await run(directory, command, ['--version'])).toMatch(/^\d+\.\d+\.\d+\n$/)
     // These flags come from the server, which only the bundle of `cassio node` contains.
-    expect(await run(directory, command, ['help', 'node'])).toContain('--sync-interval-ms')
+    expect(await run(directory, command, ['help', 'node'])).toContain('--total-memory-bytes')
   })
 
   deepTest('the URL of a repository, installed for all: has the command', async () => {

@@ -1,6 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { NODE_OPTION_TABLE } from '@cassiopeia/server'
+import { COMMAND_FLAGS, nodeFlags } from '../src/commands/node-flags'
 import { main } from '../src/main'
 import { ExitCode } from '../src/process/exit-codes'
 import { VERBS } from '../src/verbs'
@@ -31,6 +33,36 @@ describe('main: help', () => {
 
   test.each(['start', 'status', 'stop'])('cluster %s --help: is there', async (name) => {
     expect((await run('cluster', name, '--help')).out).toContain('--data <DIR>')
+  })
+
+  test.each([
+    ['node', '--listen <', '--phi-threshold <'],
+    ['get', '--contact <', '--tls-servername <'],
+    ['agent', '--config <', '--tls-cert <'],
+    ['token', '--token-file <', '--tls-key <'],
+  ])('%s --help: has the usual flags, and --help-all the others too', async (name, usual, rare) => {
+    const short = await run(name, '--help')
+    expect(short.out).toContain(usual)
+    expect(short.out).toContain('--help-all')
+    expect(short.out).not.toContain(rare)
+    const all = await run(name, '--help-all')
+    expect([all.code, all.err]).toEqual([ExitCode.ok, ''])
+    expect(all.out).toContain(usual)
+    expect(all.out).toContain(rare)
+  })
+
+  test('node --help-all: has every flag of the table of options', async () => {
+    const { out } = await run('node', '--help-all')
+    const names = [...COMMAND_FLAGS, ...nodeFlags(NODE_OPTION_TABLE)].map(({ name }) => name)
+    expect(names.filter((name) => !out.includes(`\n  --${name} `))).toEqual([])
+  })
+
+  test('a flag that --help leaves out: works, and is suggested after a typo', async () => {
+    const node = ['node', '--found', '--listen', '127.0.0.1:1', '--data', 'none', '--check-config']
+    const { code, out } = await run(...node, '--phi-threshold', '12')
+    expect(code).toBe(ExitCode.ok)
+    expect(out).toMatch(/phi-threshold +12 /)
+    expect((await run(...node, '--phi-treshold', '12')).err).toContain('mean --phi-threshold?')
   })
 
   test('--version: prints the version of the package', async () => {

@@ -1,4 +1,4 @@
-import { Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { environmentName } from './node-flags'
 
 /** Options that several commands share. */
@@ -30,4 +30,18 @@ export function logLevelOption(): Option {
 /** Lets a flag with a list be repeated. */
 export function addToList(text: string, before: string | undefined): string {
   return before === undefined ? text : `${before},${text}`
+}
+
+/**
+ * Leaves options out of the command's `--help`, and adds `--help-all`, which prints them too. They
+ * are hidden only when the help is printed, so that commander still suggests them after a typo.
+ */
+export function addHelpAll(command: Command, rareOptions: readonly Option[]): void {
+  command
+    .option('--help-all', 'print help with the less common flags too')
+    .on('option:help-all', () => command.setOptionValue('helpAll', true).help())
+    .addHelpText('before', () => {
+      for (const option of rareOptions) option.hideHelp(!command.getOptionValue('helpAll'))
+      return ''
+    })
 }

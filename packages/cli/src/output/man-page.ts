@@ -53,7 +53,8 @@ export interface NamedCommand {
 export function commandsOf(command: Command, above = ''): NamedCommand[] {
   return command.commands.flatMap((child) => {
     const name = above + child.name()
-    return child.commands.length > 0 ? commandsOf(child, `${name} `) : [{ name, command: child }]
+    const isGroup = child.commands.length > 0 && child.options.length === 0
+    return [...(isGroup ? [] : [{ name, command: child }]), ...commandsOf(child, `${name} `)]
   })
 }
 
@@ -61,7 +62,7 @@ export function commandsOf(command: Command, above = ''): NamedCommand[] {
  * Options that more than a third of the commands have. They are described once, in a section of
  * their own.
  */
-export function sharedOptions(commands: readonly NamedCommand[]): Map<string, Option> {
+function sharedOptions(commands: readonly NamedCommand[]): Map<string, Option> {
   const all = commands.flatMap(({ command }) => command.options)
   const often = all.filter((option) => {
     const count = all.filter((other) => keyOf(other) === keyOf(option)).length

@@ -1,5 +1,5 @@
-import type { Command } from 'commander'
-import { addToList, configOption, withEnvironment } from '../commands/common-options'
+import type { Command, Option } from 'commander'
+import { addHelpAll, addToList, configOption, withEnvironment } from '../commands/common-options'
 import {
   attributeName,
   COMMAND_FLAGS,
@@ -61,6 +61,7 @@ could not start or continue because of a passing problem: start it again.
     })
   if (!withFlags) return
   const { NODE_OPTION_TABLE } = require('@cassiopeia/server') as typeof import('@cassiopeia/server')
+  const rareOptions: Option[] = []
   for (const flag of [...COMMAND_FLAGS, ...nodeFlags(NODE_OPTION_TABLE)]) {
     const { name, value, summary, row } = flag
     const shown = row.type === 'flag' ? `[${value}]` : `<${value}>`
@@ -68,12 +69,24 @@ could not start or continue because of a passing problem: start it again.
     // These add up when they are repeated. Of other flags the last one counts.
     if (REPEATABLE.includes(name)) option.argParser(addToList)
     command.addOption(option)
+    if (!USUAL_FLAGS.includes(name)) rareOptions.push(option)
     const former = formerNameOf(flag)
     if (former === undefined) continue
     command.addOption(withEnvironment(`--${former} ${shown}`, former, summary).hideHelp())
     command.hook('preAction', () => adopt(command, attributeName(former), attributeName(name)))
   }
+  addHelpAll(command, rareOptions)
 }
+
+/** The flags that `--help` shows. The others tune a node or mend rare faults. */
+const USUAL_FLAGS: readonly string[] = Object.freeze([
+  ...['listen', 'advertise', 'data', 'members', 'join', 'found', 'rf', 'partition-bits'],
+  ...['datacenter', 'rack', 'replicas', 'home', 'default-level'],
+  ...['secret-file', 'tls', 'tls-cert', 'tls-key', 'tls-ca', 'tls-names'],
+  ...['log-level', 'log-format', 'log-file', 'audit-log'],
+  ...['sync', 'total-memory-bytes', 'nodes-on-machine', 'value-bytes-max', 'files'],
+  ...['read-only', 'rejoin', 'recover', 'feature-level-max'],
+])
 
 /**
  * Gives an option the value that was set under its former name. A flag overrides a variable,

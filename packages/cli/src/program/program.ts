@@ -1,5 +1,6 @@
 import { type Command, CommanderError, Option } from 'commander'
 import {
+  addHelpAll,
   configOption,
   logLevelOption,
   secretFileOption,
@@ -303,7 +304,11 @@ function addVerb(
     })
 }
 
+/** The flags for connecting that `--help` shows. The agent's settings file is `--config`. */
+const USUAL_CONNECT_FLAGS = /^--(contact|config|secret-file|user)$/
+
 function addConnectOptions(command: Command): void {
+  const ownCount = command.options.length
   command
     .addOption(
       withEnvironment(
@@ -332,6 +337,10 @@ function addConnectOptions(command: Command): void {
     if (command.options.some(({ long }) => long === `--${name}`)) continue
     command.option(value === undefined ? `--${name}` : `--${name} <${value}>`, summary)
   }
+  const rareOptions = command.options
+    .slice(ownCount)
+    .filter(({ long }) => !USUAL_CONNECT_FLAGS.test(long!))
+  addHelpAll(command, rareOptions)
 }
 
 function dataOption(): Option {

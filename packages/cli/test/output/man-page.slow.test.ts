@@ -21,7 +21,15 @@ describe('man page', () => {
   test('it has all commands, with their options and examples', async () => {
     const page = plain(await manPage())
     const names = VERBS.map(({ name, alias }) => (alias === undefined ? name : `${name}, ${alias}`))
-    for (const name of ['node', 'cluster start', 'cluster stop', 'shell', ...names]) {
+    for (const name of [
+      'node',
+      'cluster start',
+      'shell',
+      'agent',
+      'agent status',
+      'cluster stop',
+      ...names,
+    ]) {
       expect(page).toMatch(new RegExp(`^\\.SS ${name}$`, 'm'))
     }
     expect(page).toContain('\n--memory-bytes-max SIZE\n')

@@ -70,7 +70,8 @@ export interface NodeOptions {
   readonly recover?: boolean | number | undefined
   /**
    * The highest feature level that this node announces. The cluster rises to the lowest one of its
-   * members, and earlier versions can then neither join it nor open its data. 0 to 3; default 3.
+   * members, and earlier versions can then neither join it nor open its data. From 0 to the highest
+   * level of this release, which is the default.
    */
   readonly featureLevelMax?: number | undefined
   /** Directory for everything that must survive a restart. Created when missing. */

@@ -13,8 +13,8 @@ import { type Announced, blockersOf, reservesKeys } from './feature-level-core'
  * Decides whether a feature may be used. A feature that a node of an earlier release could misread
  * gets a number in `FeatureLevel`, and asks here before it is used:
  *
- *   features.require(FeatureLevel.collections, 'collections')   // where a client asks for it
- *   if (features.has(FeatureLevel.collections)) …               // where there is another way
+ *   features.require(FeatureLevel.keyspaces, 'keyspaces')   // where a client asks for it
+ *   if (features.has(FeatureLevel.partialRepair)) …         // where there is another way
  *
  * Ask only where a use begins. **Never ask when another node sends a call or a cell:** that node
  * may have got the map first. Accepting is safe, because every member has stored the level before

@@ -93,7 +93,7 @@ function parseValue(
   const standard = Object.hasOwn(TUNING, name) ? TUNING[name]! : undefined
   if (standard === undefined) {
     if (Object.hasOwn(fixed, name) && fixed[name] === value) return undefined
-    const why = 'it can only be set when a node starts, if at all; see cassio node --help'
+    const why = 'it can only be set when a node starts, if at all; see cassio node --help-all'
     throw ownRefusal(failure(name, why))
   }
   const isSwitch = standard === 'yes' || standard === 'no'
