@@ -12,6 +12,8 @@ interface Section {
   readonly calls?: string
   /** Exports that belong here, although no call leads to them or an earlier one does. */
   readonly exports?: string
+  /** The types to which only this one leads are just named, after this sentence. */
+  readonly internals?: { readonly of: string; readonly sentence: string }
 }
 
 const SECTIONS: readonly Section[] = [
@@ -38,11 +40,27 @@ const SECTIONS: readonly Section[] = [
   {
     title: 'The cluster',
     calls: 'status hotKeys explain where clusterMap repair members logLevel profile',
+    exports: 'ClusterMember',
+    internals: {
+      of: 'ClusterMap',
+      sentence:
+        '[The format of the cluster map](../internals/formats/cluster-map.md) describes its ' +
+        'further parts, whose types are exported too',
+    },
   },
   { title: 'A prefix for all keys', calls: 'withPrefix' },
   { title: 'The keys of a keyspace', calls: 'keyspace' },
   { title: 'Errors', exports: 'CassioError ERROR_CODES ErrorCode NodeCause' },
-  { title: 'Ports', exports: 'ClientPorts' },
+  {
+    title: 'Ports',
+    exports: 'ClientPorts',
+    internals: {
+      of: 'ClientPorts',
+      sentence:
+        'Programs only pass ports on. To write your own, read the comments of these exported ' +
+        'types in your editor, or in [the package `env`](../../packages/env/src)',
+    },
+  },
 ]
 
 const SERVER_TITLE = 'Nodes and clusters for tests'
@@ -93,7 +111,7 @@ class SdkWriter {
     this.client = api.get('CassioClient')!
   }
 
-  section({ title, calls, exports }: Section): string[] {
+  section({ title, calls, exports, internals }: Section): string[] {
     const blocks = [`## ${title}`]
     const used: string[] = []
     for (const name of wordsOf(calls)) {
@@ -112,16 +130,35 @@ class SdkWriter {
         used.push(...call.uses)
       }
     }
-    const queue = [...used.filter((name) => !this.placed.has(name)), ...wordsOf(exports)]
+    const roots = [...used.filter((name) => !this.placed.has(name)), ...wordsOf(exports)]
+    for (const item of this.reachedFrom(roots, internals?.of)) {
+      const types = item.name === internals?.of ? [] : usesOf(item)
+      blocks.push(...renderItem(item), this.typesLine(types))
+    }
+    if (internals === undefined) return blocks
+    const names = this.reachedFrom(usesOf(this.api.get(internals.of)!)).map(({ name }) =>
+      code(name),
+    )
+    return [...blocks, `${internals.sentence}: ${names.sort().join(', ')}.`]
+  }
+
+  /**
+   * Returns these types and all that they lead to, except those that the page has already, and
+   * records them as written.
+   *
+   * @param leaf A type whose own types are not followed.
+   */
+  private reachedFrom(names: readonly string[], leaf?: string): Item[] {
+    const items: Item[] = []
+    const queue = [...names]
     for (const name of queue) {
       const item = this.api.get(name)
       if (item === undefined || this.written.has(name)) continue
       this.written.add(name)
-      const uses = [...item.uses, ...item.variants.flat().flatMap((member) => member.uses)]
-      blocks.push(...renderItem(item), this.typesLine(uses.filter((each) => each !== name)))
-      queue.push(...uses.filter((each) => !this.placed.has(each)))
+      items.push(item)
+      if (name !== leaf) queue.push(...usesOf(item).filter((each) => !this.placed.has(each)))
     }
-    return blocks
+    return items
   }
 
   /** @throws Error if a call or export is in no section. */
@@ -140,6 +177,12 @@ class SdkWriter {
     const links = names.map((name) => linkTo(this.sectionOf.get(name) ?? name, name))
     return names.length === 0 ? '' : `Types: ${links.join(', ')}.`
   }
+}
+
+/** The other types that an item refers to. */
+function usesOf({ name, uses, variants }: Item): string[] {
+  const all = [...uses, ...variants.flat().flatMap((member) => member.uses)]
+  return all.filter((each) => each !== name)
 }
 
 function renderServer(api: ReadonlyMap<string, Item>): string[] {
@@ -184,7 +227,11 @@ function renderCall(heading: string, { signatures, doc }: Member): string[] {
 function renderItem(item: Item): string[] {
   const { name, doc, bases, signatures } = item
   if (item.variants.length === 0) return renderCall(name, item)
-  const variants = item.variants.map((members) => members.filter(isCurrent))
+  const copies = item.variants.flat().filter(repeatsClient)
+  const variants = item.variants.map((members) =>
+    members.filter((each) => isCurrent(each) && !copies.includes(each)),
+  )
+  const links = copies.map((each) => linkTo(`client.${each.name}`, code(each.name)))
   const rowOf = ({ signatures: all, doc: each }: Member) => [
     all.map(code).join('<br>'),
     [each.text, ...tagsOf(each)].join(' '),
@@ -196,9 +243,17 @@ function renderItem(item: Item): string[] {
   return [
     `### ${name}`,
     [doc.text, ...facts].filter((each) => each !== '').join('\n'),
+    links.length === 0 ? '' : `These calls work like those of the client: ${links.join(', ')}.`,
     ...variants.map((members) => table(['member', 'meaning'], members.map(rowOf))),
     ...[item, ...variants.flat()].flatMap((each) => renderExamples(name, each.doc)),
   ]
+}
+
+/** Whether a member's comment is one clause that refers to the client's call of the same name. */
+function repeatsClient({ name, doc }: Member): boolean {
+  return (
+    new RegExp(`^[^.]*, like\\s\`client\\.${name}\`\\.$`).test(doc.text) && doc.tags.length === 0
+  )
 }
 
 function tagsOf({ tags }: Doc): string[] {
