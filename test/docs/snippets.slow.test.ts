@@ -6,7 +6,14 @@ import { byTier } from '../tiers'
 import { inPlace, type Place } from './place'
 import { checkTypes, runProgram } from './programs'
 import { missingPrograms, Scripts } from './scripts'
-import { type Language, pages, parseSnippets, type Snippet, snippetsOf, TUTORIAL } from './snippets'
+import {
+  FOLLOWED_PAGES,
+  type Language,
+  pages,
+  parseSnippets,
+  type Snippet,
+  snippetsOf,
+} from './snippets'
 
 /** All code in the manual's pages is right: its types, and what it does on a cluster. */
 
@@ -18,7 +25,7 @@ afterAll(() => cleanup.run())
 function those(language: Language): [string, Snippet][] {
   return snippets
     .filter((snippet) => snippet.language === language && snippet.notRun === undefined)
-    .filter(({ page }) => page !== TUTORIAL)
+    .filter(({ page }) => !FOLLOWED_PAGES.includes(page))
     .map((snippet) => [`${snippet.page}:${snippet.line}`, snippet])
 }
 

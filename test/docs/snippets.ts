@@ -11,8 +11,10 @@ import { ROOT } from '../integration/processes'
  *     <!-- not run: there is no cluster of Kubernetes -->    types are checked all the same
  */
 
-/** Its snippets need each other and real processes, so `tutorial.slow.test.ts` runs them. */
 export const TUTORIAL = 'docs/start.md'
+
+/** The snippets of these pages need each other and real processes: see `tutorial.slow.test.ts`. */
+export const FOLLOWED_PAGES: readonly string[] = ['README.md', TUTORIAL]
 
 export type Language = 'ts' | 'sh' | 'html' | 'json' | 'yaml'
 

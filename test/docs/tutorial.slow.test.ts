@@ -5,12 +5,13 @@ import { isRunning, pidsIn, placeForCluster } from '../integration/local-cluster
 import { CASSIO, Child, ROOT } from '../integration/processes'
 import { Cleanup, COMMAND_DEADLINES, until } from '../integration/world'
 import { textOf } from './links'
-import { TUTORIAL } from './snippets'
+import { missingPrograms } from './scripts'
+import { FOLLOWED_PAGES, TUTORIAL } from './snippets'
 
 /**
- * Follows the tutorial as a reader does, with real processes: saves its programs, types its
- * commands, and compares what they print with the page. Only the ports differ, and the packages
- * are those of this clone.
+ * Follows the tutorial and the README as a reader does, with real processes: saves the programs,
+ * types the commands, and compares what they print with the page. Only the ports differ, and the
+ * packages are those of this clone.
  */
 
 const cleanup = new Cleanup()
@@ -50,7 +51,10 @@ class Reader {
 
   /** Does what a fenced block of the page asks for. */
   async follow(language: string, block: string): Promise<void> {
-    const text = block.replaceAll(/(?<=127\.0\.0\.1:)900(\d)/g, (_, i) => `${this.basePort + +i}`)
+    const text = block.replaceAll(
+      /(?<=127\.0\.0\.1:|-p )900(\d)/g,
+      (_, i) => `${this.basePort + +i}`,
+    )
     if (language === 'js') {
       await writeFile(join(this.folder, /^\/\/ (\S+)\n/.exec(text)![1]!), text)
     } else if (text.startsWith('$ ')) {
@@ -79,10 +83,14 @@ class Reader {
     }
   }
 
-  /** Adds the test's ports, and the number that a reader takes from the table of processes. */
+  /**
+   * Adds the test's ports, and the number that a reader takes from the table of processes. Makes
+   * redis-cli print as it does on a terminal.
+   */
   private complete(command: string): string {
     return command
       .replace('cluster start', `cluster start --base-port ${this.basePort}`)
+      .replace('redis-cli', 'redis-cli --no-raw')
       .replace('PID', () => {
         const [, pid] = new RegExp(`:${this.basePort} +(\\d+) +running`).exec(this.output)!
         this.killed.push(Number(pid))
@@ -127,11 +135,21 @@ test('tutorial: the packages that it installs: have the present version', () => 
   expect(named.map(([, each]) => each)).toEqual([version, version, version])
 })
 
-test('tutorial: followed from top to bottom: each command prints what the page shows', async () => {
+/** Without the pages whose programs are not installed, and with a line that says so. */
+function pagesHere(): string[] {
+  const missing = missingPrograms()
+  return FOLLOWED_PAGES.filter((page) => {
+    const lacking = missing.filter((program) => textOf(page).includes(`$ ${program} `))
+    if (lacking.length > 0) process.stderr.write(`left out, without ${lacking}: ${page}\n`)
+    return lacking.length === 0
+  })
+}
+
+test.each(pagesHere())('tutorial: %s: each command prints what the page shows', async (page) => {
   const { data, base } = await placeForCluster(cleanup, 'data')
   const reader = new Reader(dirname(data), base)
   await reader.install()
-  for (const [, language, block] of textOf(TUTORIAL).matchAll(/^```(\w*)\n(.*?)^```$/gms)) {
+  for (const [, language, block] of textOf(page).matchAll(/^```(\w*)\n(.*?)^```$/gms)) {
     // The only block of plain commands installs the packages.
     if (language !== 'sh') await reader.follow(language!, block!)
   }
