@@ -38,7 +38,7 @@ const JOBS_MAX = 256
 /** Where an unnamed range of seeds begins, below this. */
 const RANDOM_SEED_MAX = 1_000_000_000
 
-export const HELP = `Simulates whole clusters from seeds, and checks what their clients saw. See docs/internals/testing.md.
+export const HELP = `Simulates whole clusters from seeds, and checks what their clients saw. See test/sim/README.md.
 
   npm run simulate -- [--seeds A..B] [--minutes M] [--jobs N]    many seeds
   npm run simulate -- --seed N [--trace] [--history FILE]        one seed

@@ -6,7 +6,7 @@ import { readRepro } from './shrink/repro'
 
 const DIRECTORY = join(__dirname, 'regressions')
 
-/** Plans that have failed once, shrunk and kept: `npm run simulate` writes them, see docs/internals/testing.md. */
+/** Plans that have failed once, shrunk and kept: `npm run simulate` writes them, see test/sim/README.md. */
 describe('simulation: regressions', () => {
   const files = readdirSync(DIRECTORY).filter((name) => name.endsWith('.json'))
 

@@ -7,7 +7,7 @@ import { type Outcome, ProcessPool } from './pool/process-pool'
 import type { PlantedTask } from './pool/tasks'
 import { inWords } from './summary'
 
-const HELP = `Plants each known bug in the database, and says how soon the rig finds it. See docs/internals/testing.md.
+const HELP = `Plants each known bug in the database, and says how soon the rig finds it. See test/sim/README.md.
 
   npm run simulate:sensitivity -- [--jobs N] [--name TEXT] [--rig RIG]
 

@@ -140,7 +140,7 @@ export interface NodeOptions {
   readonly sync?: SyncMode | undefined
   /** With sync 'periodic': milliseconds between syncs. 1 to 3,600,000; default 1,000. */
   readonly syncIntervalMs?: number | undefined
-  /** Size of a commit log file, in bytes. 1,024 to 1,024 MiB; default 64 MiB. */
+  /** Size of a commit log file, in bytes. 1 KiB to 1 GiB; default 64 MiB. */
   readonly segmentBytes?: number | undefined
   /**
    * Values of this size or more are written once, and stay outside tables. 0 (never) to 16 MiB;
@@ -280,17 +280,17 @@ export interface NodeOptions {
    */
   readonly operationBytesMax?: number | undefined
   /**
-   * The limit for requests in flight on one connection, in bytes. 1,024 to 1,024 MiB; default 32
+   * The limit for requests in flight on one connection, in bytes. 1 KiB to 1 GiB; default 32
    * MiB.
    */
   readonly connectionBytesMax?: number | undefined
   /**
-   * With more unread output, a connection is no longer read from. In bytes, 64 KiB to 1,024 MiB;
+   * With more unread output, a connection is no longer read from. In bytes, 64 KiB to 1 GiB;
    * default 8 MiB.
    */
   readonly outputPauseBytes?: number | undefined
   /**
-   * With more unread output, a connection is dropped. In bytes, 1,024 to 4,096 MiB; default 64 MiB,
+   * With more unread output, a connection is dropped. In bytes, 1 KiB to 4 GiB; default 64 MiB,
    * and on a small node less for peers and subscribers.
    */
   readonly outputBytesMax?: number | undefined
