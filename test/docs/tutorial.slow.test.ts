@@ -81,6 +81,8 @@ class Reader {
     if ((code !== 0) !== fails || (expected !== '' && !shows(this.output, expected))) {
       throw new Error(`$ ${command}\nexit code ${code}\n${stdout}${stderr}\nexpected:\n${expected}`)
     }
+    // A reader types more slowly than a killed process ends.
+    await until('the killed nodes have ended', () => !this.killed.some(isRunning))
   }
 
   /**
