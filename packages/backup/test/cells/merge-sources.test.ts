@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { KeyedRandom } from '@cassiopeia/env'
 import { colocatedKey, RECORD_KEY_PREFIX, unpackCells } from '@cassiopeia/protocol'
+import { IS_WINDOWS } from '../../../../test/needs'
 import { testSeeds } from '../../../../test/seed'
 import { type CellPage, type CellSource, MemoryCells, mergeSources } from '../../src'
 import { partitionOfCell } from '../../src/cells/cell-pages'
@@ -69,8 +70,11 @@ describe('merging sources', () => {
       const cells = await cellsIn(mergeSources(sources, scratch).cells())
       expect(cells).toHaveLength(1_441)
       expect(cells.filter((cell) => cell.includes('clock1439'))).toHaveLength(1)
-      expect(readdirSync(directory)).toEqual([])
-    }, directory).finally(() => rmSync(directory, { recursive: true }))
+      // Windows may list a deleted file until the file is closed.
+      if (!IS_WINDOWS) expect(readdirSync(directory)).toEqual([])
+    }, directory)
+    expect(readdirSync(directory)).toEqual([])
+    rmSync(directory, { recursive: true })
     expect(open).toEqual({ now: 0, most: MERGE_WIDTH_MAX })
   })
 

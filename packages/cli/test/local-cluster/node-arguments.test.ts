@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import { nodeArguments, nodeEnvironment } from '../../src/local-cluster/node-arguments'
 import { isNodeMessage, isStay } from '../../src/local-cluster/node-messages'
 
@@ -14,7 +15,7 @@ describe('node arguments', () => {
     expect(nodeArguments(PLAN, 9001)).toEqual([
       ...['node', '--listen', '127.0.0.1:9001', '--advertise', '127.0.0.1:9001'],
       ...['--members', '127.0.0.1:9000,127.0.0.1:9001', '--rf', '2', '--found-immediately'],
-      ...['--data', 'data/9001', '--log-file', 'data/9001/node.log'],
+      ...['--data', join('data', '9001'), '--log-file', join('data', '9001', 'node.log')],
     ])
   })
 
