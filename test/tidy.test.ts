@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
-import { dirname, join, relative as nativeRelative, resolve, sep } from 'node:path'
+import { basename, dirname, join, relative as nativeRelative, resolve, sep } from 'node:path'
 import { ERROR_CODES } from '@cassiopeia/protocol'
 
 const root = resolve(__dirname, '..')
@@ -14,7 +14,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   placement: ['protocol'],
   raft: [],
   collections: ['protocol'],
-  files: ['protocol'],
+  files: ['env', 'protocol'],
   bucket: ['env', 'protocol'],
   mirror: ['env', 'protocol'],
   sql: ['env', 'mirror', 'protocol'],
@@ -401,6 +401,18 @@ describe('tidy', () => {
         expect([relative(root, file), found]).toEqual([relative(root, file), undefined])
       }
     }
+  })
+
+  test('tidy: error codes: no list of them, but questions to the table in errors.ts', () => {
+    const list = /\[\s*'CASSIO_\w+',\s*'CASSIO_/
+    const hasList = (file: string) => list.test(withoutComments(readFileSync(file, 'utf8')))
+    const found = Object.keys(IMPORTS).flatMap(sources).filter(hasList)
+    // These list exit codes, and names of environment variables.
+    expect(found.map((file) => basename(file)).sort()).toEqual([
+      'error.ts',
+      'node-arguments.ts',
+      'start-exit-code.ts',
+    ])
   })
 
   test('tidy: error codes: docs/reference/errors.md names all of them and no other', () => {

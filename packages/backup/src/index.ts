@@ -10,7 +10,6 @@ export { DamagedCollection } from './contents/saved-collection'
 export { CollectionDigest } from './copy/collection-digest'
 export * from './copy/collection-pages'
 export { InFlightCalls, keyId } from './copy/in-flight-calls'
-export { retried } from './copy/retried'
 export * from './cut/cut'
 export { type CutPorts, takeCut } from './cut/take-cut'
 export {

@@ -16,6 +16,10 @@ const PAUSE_MAX_MS = 2_000
 /** A node that restarts, or a new leader, is available within this time. */
 const LIMIT_MS = 60_000
 
+function usualPauseMs(attempt: number): number {
+  return backoffMs(attempt, PAUSE_MIN_MS, PAUSE_MAX_MS)
+}
+
 /** Retries transient errors with backoff, until nothing has succeeded for `limitMs`. */
 export class RetryPolicy {
   private lastSuccessMs: number
@@ -23,10 +27,30 @@ export class RetryPolicy {
 
   constructor(
     private readonly clock: RetryClock,
-    private readonly isTransient: (error: unknown) => boolean,
+    private readonly isTransient: (error: unknown, attempt: number) => boolean,
     private readonly limitMs: number = LIMIT_MS,
+    private readonly pauseMs: (attempt: number) => number = usualPauseMs,
   ) {
     this.lastSuccessMs = clock.nowMs()
+  }
+
+  /**
+   * Repeats an idempotent call until it succeeds. @throws as `afterFailure`.
+   * @param explain Converts each error before it is judged.
+   */
+  async run<Result>(
+    call: () => Promise<Result>,
+    explain: (error: unknown) => unknown = (error) => error,
+  ): Promise<Result> {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        const result = await call()
+        this.succeeded()
+        return result
+      } catch (error) {
+        await this.afterFailure(explain(error), attempt)
+      }
+    }
   }
 
   succeeded(): void {
@@ -45,8 +69,8 @@ export class RetryPolicy {
    */
   async afterFailure(error: unknown, attempt: number): Promise<void> {
     const isTimedOut = this.clock.nowMs() - this.lastSuccessMs > this.limitMs
-    if (!this.isTransient(error) || isTimedOut || this.isStopped) throw error
-    await this.clock.pause(backoffMs(attempt, PAUSE_MIN_MS, PAUSE_MAX_MS))
+    if (!this.isTransient(error, attempt) || isTimedOut || this.isStopped) throw error
+    await this.clock.pause(this.pauseMs(attempt))
     if (this.isStopped) throw error
   }
 }

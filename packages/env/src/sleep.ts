@@ -10,6 +10,20 @@ export function nextTurn(timers: Pick<Timers, 'soon'>): Promise<void> {
   return new Promise((resolve) => timers.soon(resolve))
 }
 
+/** Resolves after `ms` milliseconds, or as soon as `signal` fires. */
+export function pause(timers: Timers, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal?.aborted) return resolve()
+    const end = (): void => {
+      timer.cancel()
+      signal?.removeEventListener('abort', end)
+      resolve()
+    }
+    const timer = timers.after(Math.max(0, ms), end)
+    signal?.addEventListener('abort', end)
+  })
+}
+
 /**
  * Waits for `work`, but for at most `ms` milliseconds. The work is not cancelled.
  * @returns its result; undefined if it takes longer.

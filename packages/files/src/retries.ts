@@ -1,19 +1,7 @@
-import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
+import { RetryPolicy } from '@cassiopeia/env'
+import { CassioError, errorOfRepeat, isOfKind, isTransient } from '@cassiopeia/protocol'
 import type { FileStore } from './file-store'
 
-/** Transient errors: a node restarts, or is busy. */
-const TRANSIENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'CASSIO_CONNECTION',
-  'CASSIO_FAILED',
-  'CASSIO_OVERLOADED',
-  'CASSIO_STALE_MAP',
-  'CASSIO_STAMP_AHEAD',
-  'CASSIO_STAMP_OLD',
-  'CASSIO_TIMEOUT',
-  'CASSIO_UNAVAILABLE',
-])
-const PAUSE_MIN_MS = 50
-const PAUSE_MAX_MS = 2_000
 /** A node that restarts is back within this time. */
 const RETRYING_MS_MAX = 30_000
 /** Bounds the attempts even if the wall clock jumps back. */
@@ -34,26 +22,26 @@ function diskFull({ causes }: CassioError): CassioError {
 
 /**
  * Repeats an idempotent call while it fails with transient errors.
- * @throws the last failure.
- *
+ * @throws the last failure. Its outcome is unknown if an earlier attempt may have taken effect.
  * @param isWanted Returns false once a retry would be useless.
  */
-export async function withRetries<Result>(
+export function withRetries<Result>(
   store: Pick<FileStore, 'pause' | 'wallMs'>,
   call: () => Promise<Result>,
   isWanted: () => boolean = () => true,
 ): Promise<Result> {
-  const sinceMs = store.wallMs()
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await call()
-    } catch (error) {
-      // Freeing a disk takes longer than callers wait.
-      if (areReplicasFull(error)) throw diskFull(error)
-      const isTransient = error instanceof CassioError && TRANSIENT.has(error.code)
-      const isExhausted = store.wallMs() - sinceMs > RETRYING_MS_MAX || attempt === ATTEMPTS_MAX
-      if (!isTransient || isExhausted || !isWanted()) throw error
-      await store.pause(Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** attempt))
-    }
+  let mayBeDone = false
+  const explain = (error: unknown): unknown => {
+    const failure = areReplicasFull(error) ? diskFull(error) : error
+    mayBeDone ||= failure instanceof CassioError && failure.applied === 'unknown'
+    return mayBeDone ? errorOfRepeat(failure) : failure
   }
+  const mayRepeat = (error: unknown, attempt: number): boolean => {
+    // Each attempt gets a new stamp. Freeing a disk takes longer than callers wait.
+    const code = error instanceof CassioError ? error.code : undefined
+    const mayPass = (isTransient(error) && !isOfKind(code, 'space')) || isOfKind(code, 'stamp')
+    return mayPass && attempt < ATTEMPTS_MAX && isWanted()
+  }
+  const clock = { nowMs: () => store.wallMs(), pause: (ms: number) => store.pause(ms) }
+  return new RetryPolicy(clock, mayRepeat, RETRYING_MS_MAX).run(call, explain)
 }

@@ -1,5 +1,5 @@
-import { Sleeper, type Timer } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { backoffMs, Sleeper, type Timer } from '@cassiopeia/env'
+import { CassioError, isRejected } from '@cassiopeia/protocol'
 import { MirrorCore, type PendingRead } from './mirror-core'
 import {
   keyOfName,
@@ -30,18 +30,7 @@ export interface DriverOptions {
 
 const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 2_000
-/**
- * These errors end the mirror, but only after `FINAL_TRIES`: a node may not know of a new grant
- * yet.
- */
-const FINAL: ReadonlySet<unknown> = new Set([
-  'CASSIO_FORBIDDEN',
-  'CASSIO_UNAUTHORIZED',
-  'CASSIO_INVALID',
-  'CASSIO_REFUSED',
-  'CASSIO_NO_KEYSPACE',
-  'CASSIO_CONFIG',
-])
+/** The mirror ends after this many rejections in a row. A node may not know of a new grant yet. */
 const FINAL_TRIES = 5
 const READS_IN_FLIGHT_MAX = 100
 /**
@@ -205,7 +194,7 @@ export class MirrorDriver {
       } catch (error) {
         const { code } = error as CassioError
         const mayPass = code === 'CASSIO_UNAUTHORIZED' && this.source.expectsLogin?.() === true
-        refusals = FINAL.has(code) && !mayPass ? refusals + 1 : 0
+        refusals = isRejected(code) && !mayPass ? refusals + 1 : 0
         if (refusals === FINAL_TRIES) this.close(error as Error)
         failures += 1
         await this.pause(this.sleepers.watch, error, failures)
@@ -342,7 +331,7 @@ export class MirrorDriver {
   private async pause(sleeper: Sleeper, error: unknown, failures: number): Promise<void> {
     if (this.error === undefined) this.options.onProblem?.(error as Error)
     if (this.error !== undefined) return
-    await sleeper.sleep(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** (failures - 1)))
+    await sleeper.sleep(backoffMs(failures - 1, PAUSE_MS_MIN, PAUSE_MS_MAX))
   }
 
   private tooLarge(): CassioError {

@@ -436,15 +436,26 @@ export { compareRanges } from './common/compare-ranges'
 export { deflateBlock, gzipBlock, inflateBlock } from './common/compression'
 export { type DurationUnit, formatDuration, parseDuration, UNIT_MS } from './common/duration'
 export {
+  asUnknown,
   CassioError,
   ERROR_CODES,
   type ErrorCode,
   type ErrorDetails,
   errorFromWire,
+  errorOfRepeat,
   errorToWire,
   invalid,
   isErrorCode,
+  isMistake,
+  isMomentary,
+  isOfKind,
+  isRejected,
+  isTransient,
+  isUnanswered,
+  mayHaveApplied,
+  mayPass,
   type NodeCause,
+  refusesConnection,
   type SqlConstraint,
   type WireError,
 } from './common/errors'
@@ -469,7 +480,6 @@ export {
   tokenizeSql,
 } from './common/sql-tokens'
 export { sum, sumOf, totalLength } from './common/sums'
-export { isTransient } from './common/transient-errors'
 export * from './compat/deprecated'
 export * from './resp/integers'
 export * from './resp/refusals'

@@ -5,7 +5,10 @@ import {
   ChangeChains,
 } from '../../../packages/server/src/protocols/redis/change-chains'
 import { KnownReplies } from '../../../packages/server/src/protocols/redis/known-replies'
-import { OtherNodes } from '../../../packages/server/src/protocols/redis/other-nodes'
+import {
+  type ForwardedCall,
+  Forwarder,
+} from '../../../packages/server/src/replication/paxos/forwarder'
 import { RecordSlots } from '../../../packages/server/src/replication/transactions/record-slots'
 import type { Batch } from '../../../packages/server/src/replication/transactions/transaction-batches'
 import { TransactionCoordinator } from '../../../packages/server/src/replication/transactions/transaction-coordinator'
@@ -83,12 +86,12 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     tests: 'no script that counts',
     plant: () =>
       replace(
-        OtherNodes,
-        'askMeetingNode',
+        Forwarder,
+        'runOnce',
         (ask) =>
-          function (this: OtherNodes, method: string, params: object, ...rest: unknown[]) {
-            const unlimited = { ...params, origin: undefined }
-            return ask.call(this, method, unlimited, ...rest)?.catch((error: CassioError) => {
+          function (this: Forwarder, call: ForwardedCall) {
+            const unlimited = { ...call, params: { ...call.params, origin: undefined } }
+            return ask.call(this, unlimited)?.catch((error: CassioError) => {
               if (!error.message.startsWith('too many answers')) throw error
               throw new CassioError('CASSIO_OVERLOADED', error.message)
             })

@@ -1,5 +1,5 @@
 import type { Mirror, StoredValue } from '@cassiopeia/client'
-import { type Ports, sleep } from '@cassiopeia/env'
+import { backoffMs, type Ports, sleep } from '@cassiopeia/env'
 import { type Mirror as CellMirror, nameOfKey } from '@cassiopeia/mirror'
 import {
   CELL_STAMP_AT,
@@ -57,8 +57,8 @@ export class Copy {
   async catchUp({ clock, timers }: Pick<Ports, 'clock' | 'timers'>): Promise<void> {
     const startMs = clock.monotonicMs()
     this.cells.catchUp()
-    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, LOOK_EVERY_MS_MAX)) {
-      await sleep(timers, pauseMs)
+    for (let looks = 0; ; looks += 1) {
+      await sleep(timers, backoffMs(looks, 1, LOOK_EVERY_MS_MAX))
       const passedMs = clock.monotonicMs() - startMs
       if (this.isComplete && this.mirror.staleMs <= Math.ceil(passedMs)) return
       if (this.mirror.error !== undefined) throw this.mirror.error

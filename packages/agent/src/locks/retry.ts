@@ -1,5 +1,5 @@
-import { jitteredBackoffMs, type Ports, sleep } from '@cassiopeia/env'
-import type { CassioError } from '@cassiopeia/protocol'
+import { jitteredBackoffMs, type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
+import { type CassioError, isMistake, isTransient } from '@cassiopeia/protocol'
 
 export type LockPorts = Pick<Ports, 'clock' | 'timers' | 'random' | 'logger'>
 
@@ -11,33 +11,25 @@ export const CHANGE_MS = 20_000
 const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 500
 
-/** Another attempt would end in the same way. */
-const FINAL: ReadonlySet<string> = new Set([
-  'CASSIO_INVALID',
-  'CASSIO_FORBIDDEN',
-  'CASSIO_UNAUTHORIZED',
-  'CASSIO_VALUE_TOO_LARGE',
-  'CASSIO_CLOSED',
-])
-
 /**
  * Repeats an attempt after failures of the cluster. By default Consul's clients give a lock up at
  * the first error, so the agent must hide the loss of a node from them.
  * @param untilMs No attempt is repeated after this time of the monotonic clock.
  * @throws the last error.
  */
-export async function retrying<Result>(
+export function retrying<Result>(
   { clock, timers, random }: LockPorts,
   untilMs: number,
   attempt: () => Promise<Result>,
 ): Promise<Result> {
-  for (let count = 1; ; count += 1) {
-    try {
-      return await attempt()
-    } catch (error) {
-      const { code } = error as Partial<CassioError>
-      if (code === undefined || FINAL.has(code) || clock.monotonicMs() >= untilMs) throw error
-    }
-    await sleep(timers, jitteredBackoffMs(count, BACKOFF_MS_MIN, BACKOFF_MS_MAX, random.unit()))
+  const mayRepeat = (error: unknown): boolean => {
+    const { code } = error as Partial<CassioError>
+    // A node that stops is a failure of the cluster, but the agent's own closed client is not.
+    const isClosed = code === 'CASSIO_CLOSED' && !isTransient(error)
+    return code !== undefined && !isMistake(code) && !isClosed && clock.monotonicMs() < untilMs
   }
+  const time = { nowMs: () => clock.monotonicMs(), pause: (ms: number) => sleep(timers, ms) }
+  const pauseMs = (count: number) =>
+    jitteredBackoffMs(count, BACKOFF_MS_MIN, BACKOFF_MS_MAX, random.unit())
+  return new RetryPolicy(time, mayRepeat, Number.POSITIVE_INFINITY, pauseMs).run(attempt)
 }

@@ -1,3 +1,4 @@
+import { backoffMs } from '@cassiopeia/env'
 import { RECHECK_MS } from './rollout'
 
 /** How often the renderer looks whether its file was changed or deleted. */
@@ -23,7 +24,7 @@ export class FileGuard {
   changed(nowMs: number): number {
     if (nowMs - this.restoredMs >= INTACT_MS) this.restores = 0
     const excess = this.restores - QUICK_RESTORES
-    const pauseMs = excess < 0 ? 0 : Math.min(RECHECK_MS * 2 ** excess, PAUSE_MS_MAX)
+    const pauseMs = excess < 0 ? 0 : backoffMs(excess, RECHECK_MS, PAUSE_MS_MAX)
     this.dueMs = nowMs + pauseMs
     return pauseMs
   }

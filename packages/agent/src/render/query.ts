@@ -1,6 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { type Ports, Sleeper } from '@cassiopeia/env'
-import type { CassioError, SqlParameters } from '@cassiopeia/protocol'
+import { type CassioError, isRejected, type SqlParameters } from '@cassiopeia/protocol'
 import { fingerprint, plainValue, type Reading } from './data'
 
 export interface QueryPorts extends Pick<Ports, 'clock' | 'timers' | 'logger'> {
@@ -12,8 +12,6 @@ const REPEAT_MS = 20_000
 /** The least time between two runs of a query whose tables keep changing. */
 const PAUSE_MS = 100
 const RETRY_MS = 2_000
-/** Errors that a retry cannot fix. */
-const FINAL = ['CASSIO_INVALID', 'CASSIO_REFUSED', 'CASSIO_FORBIDDEN', 'CASSIO_UNAUTHORIZED']
 
 /**
  * The current result of a SELECT. A subscription only says when to run it again, because its
@@ -64,7 +62,7 @@ export class Query {
         const { code, message } = error as CassioError
         // A login that has worked may be renewed.
         const mayPass = code === 'CASSIO_UNAUTHORIZED' && this.reading !== undefined
-        if (code === undefined || (FINAL.includes(code) && !mayPass)) {
+        if (code === undefined || (isRejected(code) && !mayPass)) {
           this.failure = error as Error
           return this.onChange(true)
         }

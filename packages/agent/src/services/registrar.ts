@@ -1,6 +1,6 @@
 import type { CassioClient, Lease } from '@cassiopeia/client'
-import { forEachLimited, type Ports, Sleeper } from '@cassiopeia/env'
-import type { CassioError } from '@cassiopeia/protocol'
+import { backoffMs, forEachLimited, type Ports, Sleeper } from '@cassiopeia/env'
+import { type CassioError, isOfKind } from '@cassiopeia/protocol'
 import { type KeyCopy, RecordAudit, type StoredRecord } from './record-audit'
 
 export interface RegistrarOptions {
@@ -20,8 +20,7 @@ const REFUSED_PAUSE_MS = 30_000
 const WRITES_IN_FLIGHT_MAX = 32
 
 export function isRefusal(error: unknown): boolean {
-  const code = (error as CassioError | undefined)?.code
-  return code === 'CASSIO_FORBIDDEN' || code === 'CASSIO_UNAUTHORIZED'
+  return isOfKind((error as CassioError | undefined)?.code, 'access')
 }
 
 function isForbidden(error: unknown): boolean {
@@ -144,7 +143,7 @@ export class Registrar {
 
   private async run(): Promise<void> {
     this.isRunning = true
-    let backoffMs = BACKOFF_MS_MIN
+    let failures = 0
     while (!this.isClosed && (this.hasChanged || this.unwritten.size > 0)) {
       const waiting = this.waiting.splice(0)
       this.hasChanged = false
@@ -152,10 +151,11 @@ export class Registrar {
       for (const done of waiting) done()
       if (this.hasChanged || this.unwritten.size === 0 || this.isClosed) continue
       const isRefused = [...this.unwritten].every((key) => isForbidden(this.failures.get(key)))
+      const usualMs = backoffMs(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX)
       // The random part spreads the hosts whose writes have failed in the same outage.
-      const pauseMs = (isRefused ? REFUSED_PAUSE_MS : backoffMs) * (0.5 + this.ports.random.unit())
+      const pauseMs = (isRefused ? REFUSED_PAUSE_MS : usualMs) * (0.5 + this.ports.random.unit())
       await this.sleeper.sleep(pauseMs)
-      backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)
+      failures += 1
     }
     for (const done of this.waiting.splice(0)) done()
     this.isRunning = false

@@ -8,7 +8,6 @@ import type {
 import type { RetryPolicy } from '@cassiopeia/env'
 import { type CassioError, type ConsistencyLevel, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 import { CollectionDigest } from './collection-digest'
-import { retried } from './retried'
 
 /** A page has at most this many items, so that a node adds it in some tens of milliseconds. */
 export const PAGE_ITEMS = 2_000
@@ -93,7 +92,7 @@ export async function* readPages(
     return undefined
   }
   do {
-    const page = await retried(retryPolicy, () => nextPage())
+    const page = await retryPolicy.run(() => nextPage())
     if (page === undefined) return
     yield page
     from = page.cursor
@@ -138,12 +137,12 @@ export class StagedWrite {
   }
 
   append(page: StoredValue): Promise<void> {
-    return retried(this.retryPolicy, () => this.staged.append(page, this.options))
+    return this.retryPolicy.run(() => this.staged.append(page, this.options))
   }
 
   async commit(options: StagedCommitOptions): Promise<{ readonly superseded: boolean }> {
     const commit = () => this.staged.commit({ ...this.options, ...options })
-    const receipt = await retried(this.retryPolicy, commit)
+    const receipt = await this.retryPolicy.run(commit)
     this.isOver = true
     return receipt
   }

@@ -2,7 +2,7 @@ import {
   CassioError,
   type CutPageParams,
   type CutSelection,
-  type ErrorCode,
+  isOfKind,
   type PackedPage,
 } from '@cassiopeia/protocol'
 import type { CellPage } from '../cells/cell-source'
@@ -14,12 +14,6 @@ import { ReplicaCursor } from './replica-cursor'
 const READ_BYTES = 32 * 1024 * 1024
 const PAGE_BYTES_MAX = 1024 * 1024
 const PAGE_BYTES_MIN = 32 * 1024
-/** These errors concern the caller, so another node would give the same. */
-const CALLER_CODES: ReadonlySet<ErrorCode> = new Set([
-  'CASSIO_ABORTED',
-  'CASSIO_FORBIDDEN',
-  'CASSIO_UNAUTHORIZED',
-])
 
 export interface CutReaderParts {
   readonly nodes: PinnedNodes
@@ -119,7 +113,8 @@ export class CutReader {
       nodes.onAnswer(node)
       return page
     } catch (error) {
-      const isOfNode = error instanceof CassioError && !CALLER_CODES.has(error.code)
+      // Another node would give the same error if the error concerns the caller.
+      const isOfNode = error instanceof CassioError && !isOfKind(error.code, 'access', 'aborted')
       throw isOfNode ? new NodeFailure(node, error) : error
     }
   }

@@ -1,15 +1,7 @@
-import {
-  CassioError,
-  type CutNode,
-  type ErrorCode,
-  type NodeCause,
-  type ReadGroup,
-} from '@cassiopeia/protocol'
+import { CassioError, type CutNode, type NodeCause, type ReadGroup } from '@cassiopeia/protocol'
 
 /** A node is given up after this many failed calls in a row. */
 export const FAILURES_MAX = 8
-/** After these errors the node's pin is gone or damaged, so it is given up immediately. */
-const FINAL_CODES: ReadonlySet<ErrorCode> = new Set(['CASSIO_REFUSED', 'CASSIO_CORRUPT'])
 /** This many partitions in a row are read from the same nodes, which saves them seeks. */
 const SAME_NODES_PARTITIONS = 16
 
@@ -61,7 +53,9 @@ export class PinnedNodes {
   onFailure(node: number, { code, message }: CassioError): number {
     const before = this.failures[node]!
     if (before >= FAILURES_MAX) return 0
-    this.failures[node] = FINAL_CODES.has(code) ? FAILURES_MAX : before + 1
+    // A node whose pin is gone or damaged is given up immediately.
+    const hasLostPin = code === 'CASSIO_REFUSED' || code === 'CASSIO_CORRUPT'
+    this.failures[node] = hasLostPin ? FAILURES_MAX : before + 1
     this.causes.set(node, { node: this.all[node]!.address, code, message })
     return this.failures[node] === FAILURES_MAX ? 0 : before
   }

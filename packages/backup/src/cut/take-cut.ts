@@ -1,13 +1,13 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { jitteredBackoffMs, type Ports, type Timer } from '@cassiopeia/env'
+import { jitteredBackoffMs, type Ports, pause, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   type CutAnswer,
   decodeReadGroups,
-  type ErrorCode,
   type Keyspace,
   keyspaceByName,
   keyspaceNumber,
+  mayPass,
   PIN_IDLE_MS,
   type ReadGroup,
 } from '@cassiopeia/protocol'
@@ -36,13 +36,6 @@ const PAGE_TIMEOUT_MS = 15_000
 const KEEP_TIMEOUT_MS = 5_000
 /** The pins outlast five lost calls in a row. */
 const KEEP_EVERY_MS = PIN_IDLE_MS / 6
-const REPEATED_CODES: ReadonlySet<ErrorCode> = new Set([
-  'CASSIO_UNAVAILABLE',
-  'CASSIO_TIMEOUT',
-  'CASSIO_CONNECTION',
-  'CASSIO_OVERLOADED',
-  'CASSIO_CLOSED',
-])
 
 export type CutPorts = Pick<Ports, 'timers' | 'random'>
 
@@ -71,7 +64,7 @@ export async function takeCut(
       } catch (error) {
         const { code, message } = error as CassioError
         if (code === 'CASSIO_INVALID' && message.startsWith('there is no method')) throw tooEarly()
-        if (!REPEATED_CODES.has(code) || attempt === CUT_ATTEMPTS_MAX) throw error
+        if (!mayPass(code) || attempt === CUT_ATTEMPTS_MAX) throw error
       }
       await calls.pause(attempt - 1)
     }
@@ -108,22 +101,12 @@ class CutCalls {
   }
 
   /** @throws CassioError CASSIO_ABORTED. */
-  readonly pause = (earlierFailures: number): Promise<void> => {
-    const { ended } = this
+  readonly pause = async (earlierFailures: number): Promise<void> => {
     const { timers, random } = this.ports
-    if (ended.aborted) return Promise.reject(aborted())
+    if (this.ended.aborted) throw aborted()
     const ms = jitteredBackoffMs(earlierFailures, PAUSE_MS_MIN, PAUSE_MS_MAX, random.unit())
-    return new Promise((resolve, reject) => {
-      const onEnd = (): void => {
-        timer.cancel()
-        reject(aborted())
-      }
-      const timer = timers.after(ms, () => {
-        ended.removeEventListener('abort', onEnd)
-        resolve()
-      })
-      ended.addEventListener('abort', onEnd)
-    })
+    await pause(timers, ms, this.ended)
+    if (this.ended.aborted) throw aborted()
   }
 
   readonly end = (): void => {

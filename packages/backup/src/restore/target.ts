@@ -2,7 +2,6 @@ import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
 import { CassioError, isTransient, kindOfKey, type PassTimeAnswer } from '@cassiopeia/protocol'
 import { type Control, controlOf } from '../common/control'
-import { retried } from '../copy/retried'
 
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
 
@@ -44,7 +43,7 @@ export class Target {
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
     // The time that was spent on the repository, or on a question, does not count as failure.
     this.retryPolicy.succeeded()
-    return retried(this.retryPolicy, call)
+    return this.retryPolicy.run(call)
   }
 
   /** Ends all calls. The first reason is the one that `failure` returns. */

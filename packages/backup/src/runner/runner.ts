@@ -1,4 +1,4 @@
-import { formatTime, isDiskFull, type Ports } from '@cassiopeia/env'
+import { formatTime, isDiskFull, type Ports, pause } from '@cassiopeia/env'
 import { CassioError, type PointGaps } from '@cassiopeia/protocol'
 import type { Cut } from '../cut/cut'
 import { LostCut } from '../cut/pinned-nodes'
@@ -22,8 +22,8 @@ import {
 import { type Base, LatestChain } from './latest-chain'
 import { LineFinder, LineTaken, type OwnLine } from './lineage'
 import type { LiveCluster, RunLock } from './live-cluster'
-import { pause, withAny } from './pause'
 import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writer'
+import { withAny } from './with-any'
 
 /**
  * Saves points of a cluster in a repository. The steps of one backup:

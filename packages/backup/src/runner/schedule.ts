@@ -1,6 +1,5 @@
-import { backoffMs } from '@cassiopeia/env'
-import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
-import { pause } from './pause'
+import { backoffMs, pause } from '@cassiopeia/env'
+import { CassioError, isMistake, refusesConnection } from '@cassiopeia/protocol'
 import type { RecentPoint, Runner, RunnerPorts, RunOptions, SavedBackup } from './runner'
 
 /** The pauses after failures. They never exceed the interval. */
@@ -10,16 +9,6 @@ const RETRY_MS_MAX = 600_000
 const RECENT_SHARE = 0.9
 /** A timer cannot wait for more than 24 days. */
 const PAUSE_MS_MAX = 86_400_000
-
-/** These end a schedule that has never worked, because the command is probably wrong. */
-const MISTAKES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'CASSIO_BUCKET_REFUSED',
-  'CASSIO_CONFIG',
-  'CASSIO_FORBIDDEN',
-  'CASSIO_NO_KEYSPACE',
-  'CASSIO_TLS_REQUIRED',
-  'CASSIO_UNAUTHORIZED',
-])
 
 export interface Schedule {
   readonly everyMs: number
@@ -72,7 +61,9 @@ export async function runSchedule(
       failures = 0
     } catch (error) {
       if (signal.aborted) return
-      if (!(error instanceof CassioError) || (!hasWorked && MISTAKES.has(error.code))) throw error
+      if (!(error instanceof CassioError)) throw error
+      // If a schedule has never worked, its command is probably wrong.
+      if (!hasWorked && (isMistake(error.code) || refusesConnection(error.code))) throw error
       const nextInMs = Math.min(everyMs, backoffMs(failures++, RETRY_MS_MIN, RETRY_MS_MAX))
       dueMs = clock.monotonicMs() + nextInMs
       schedule.onFailure(error, nextInMs)

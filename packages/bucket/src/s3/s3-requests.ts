@@ -7,7 +7,7 @@ import {
   jitteredBackoffMs,
   messageOf,
   type Ports,
-  Sleeper,
+  pause,
   within,
 } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
@@ -163,7 +163,7 @@ export class S3Requests {
         throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', `${message} (${tries})`, details)
       }
       logger.debug('bucket-retry', { attempt, error: message })
-      await this.pause(pauseMs, signal)
+      await pause(this.ports.timers, pauseMs, signal)
     }
   }
 
@@ -283,14 +283,6 @@ export class S3Requests {
       default:
         return false
     }
-  }
-
-  private async pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
-    const sleeper = new Sleeper(this.ports.timers)
-    const wake = (): void => sleeper.wake()
-    signal?.addEventListener('abort', wake)
-    await sleeper.sleep(ms)
-    signal?.removeEventListener('abort', wake)
   }
 }
 

@@ -1,6 +1,7 @@
 import { processClock, type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import {
-  CassioError,
+  asUnknown,
+  type CassioError,
   isTransient,
   type MembersAnswer,
   type MembersParams,
@@ -19,7 +20,7 @@ const ELECTION_MS = 8_000
  *
  * @throws CassioError whose `applied` is 'unknown' when the outcome cannot be found out.
  */
-export async function askVoters(
+export function askVoters(
   client: Pick<VerbClient, 'members'>,
   params: MembersParams,
   request: CallRequest,
@@ -29,23 +30,14 @@ export async function askVoters(
   const retryPolicy = new RetryPolicy(clock, isTransient, request.timeoutMs)
   const mayChange = params.action === 'change' || params.action === 'cancel'
   let isRepeat = false
-  for (let failures = 1; ; failures += 1) {
-    try {
-      return await client.members(isRepeat ? { ...params, isRepeat } : params, request)
-    } catch (error) {
-      const { code, applied } = error as CassioError
-      isRepeat ||= mayChange && applied === 'unknown'
-      const mayElect = clock.nowMs() < startedMs + ELECTION_MS
-      // The plan is outdated, and the map does not contain the change.
-      if (code === 'CASSIO_STALE_MAP') throw error
-      if (code === 'CASSIO_UNAVAILABLE' && !mayElect) retryPolicy.stop()
-      await retryPolicy.afterFailure(isRepeat ? asUnknown(error) : error, failures)
-    }
-  }
-}
-
-function asUnknown(error: unknown): unknown {
-  if (!(error instanceof CassioError) || error.applied === 'unknown') return error
-  const { code, message, causes, advice } = error
-  return new CassioError(code, message, { applied: 'unknown', causes, advice }, { cause: error })
+  const ask = () => client.members(isRepeat ? { ...params, isRepeat } : params, request)
+  return retryPolicy.run(ask, (error) => {
+    const { code, applied } = error as CassioError
+    isRepeat ||= mayChange && applied === 'unknown'
+    const mayElect = clock.nowMs() < startedMs + ELECTION_MS
+    // The plan is outdated, and the map does not contain the change.
+    if (code === 'CASSIO_STALE_MAP') throw error
+    if (code === 'CASSIO_UNAVAILABLE' && !mayElect) retryPolicy.stop()
+    return isRepeat ? asUnknown(error) : error
+  })
 }

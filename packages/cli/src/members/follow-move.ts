@@ -22,19 +22,11 @@ export async function followMove(
   clock: RetryClock = processClock,
 ): Promise<void> {
   const retryPolicy = new RetryPolicy(clock, isTransient)
-  let failures = 0
   for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(POLL_MAX_MS, pauseMs * 1.5)) {
-    try {
-      const answer = await client.members({ action: 'progress' }, request)
-      retryPolicy.succeeded()
-      failures = 0
-      if (answer.epoch >= epoch) {
-        if (answer.move === null) return
-        show(answer.move)
-      }
-    } catch (error) {
-      failures += 1
-      await retryPolicy.afterFailure(error, failures)
+    const answer = await retryPolicy.run(() => client.members({ action: 'progress' }, request))
+    if (answer.epoch >= epoch) {
+      if (answer.move === null) return
+      show(answer.move)
     }
     await clock.pause(pauseMs)
   }

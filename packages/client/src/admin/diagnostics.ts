@@ -1,6 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import {
-  CassioError,
+  isTransient,
   type LogLevelAnswer,
   type LogLevelParams,
   type ProfileBegun,
@@ -26,7 +26,6 @@ const PROFILE_MS = 30_000
 const POLL_EVERY_MS = 500
 /** A node that is profiled may be too busy to answer. This many reads in a row may fail. */
 const READ_FAILURES_MAX = 10
-const PASSING: readonly string[] = ['CASSIO_TIMEOUT', 'CASSIO_OVERLOADED', 'CASSIO_CONNECTION']
 /** A node that does not get the last call drops the profile by itself. */
 const END_TIMEOUT_MS = 1_000
 
@@ -66,8 +65,7 @@ export async function takeProfile(
   try {
     for (let offset = 0, failures = 0; ; ) {
       const page = await ask<ProfilePage>({ do: 'read', id, offset }).catch((error: unknown) => {
-        const isPassing = error instanceof CassioError && PASSING.includes(error.code)
-        if (!isPassing || failures >= READ_FAILURES_MAX) throw error
+        if (!isTransient(error) || failures >= READ_FAILURES_MAX) throw error
       })
       failures = page === undefined ? failures + 1 : 0
       if (page !== undefined && 'bytes' in page) {

@@ -1,4 +1,4 @@
-import type { Ports } from '@cassiopeia/env'
+import { backoffMs, type Ports } from '@cassiopeia/env'
 import {
   CassioError,
   keyspaceNumber,
@@ -189,9 +189,9 @@ export class RepairRun {
 
   private async untilDone(node: NodeRun): Promise<void> {
     const { address } = node
-    for (let pauseMs = POLL_MS_MIN; node.progress.running; pauseMs *= 2) {
+    for (let polls = 0; node.progress.running; polls += 1) {
       this.report()
-      await this.pause(Math.min(pauseMs, POLL_MS_MAX))
+      await this.pause(backoffMs(polls, POLL_MS_MIN, POLL_MS_MAX))
       const progress = await this.poll(node)
       const { total, done } = node.progress
       if (progress.total !== total || progress.done < done) {

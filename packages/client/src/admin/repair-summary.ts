@@ -1,9 +1,4 @@
-import {
-  type CassioError,
-  type ErrorCode,
-  isCount,
-  type RepairProgress,
-} from '@cassiopeia/protocol'
+import { type CassioError, isCount, isUnanswered, type RepairProgress } from '@cassiopeia/protocol'
 import { protocolError } from '../dispatch/answers'
 
 /** Adds up what the nodes report of a repair. Pure. */
@@ -76,12 +71,6 @@ export const NO_PROGRESS: RepairProgress = Object.freeze({
   failures: [],
 })
 
-const UNREACHABLE_CODES: ReadonlySet<ErrorCode> = new Set([
-  'CASSIO_CONNECTION',
-  'CASSIO_TIMEOUT',
-  'CASSIO_CLOSED',
-])
-
 /** @param wanted How many partitions were asked for. */
 export function reportOf(shares: readonly RepairShare[], wanted: number): RepairReport {
   const sum = (count: (share: RepairShare) => number) =>
@@ -124,7 +113,7 @@ export function failureOf(
 ): RepairFailure {
   const { address: node, progress } = share
   const what = hasBegun ? 'it was lost' : 'it was not reached'
-  const reason = UNREACHABLE_CODES.has(error.code)
+  const reason = isUnanswered(error.code)
     ? `${what} (${error.message}); while it is down the next live replica leads its partitions`
     : `it refused: ${error.code}: ${error.message}`
   return { node, reason, partitions: progress.total - progress.done }

@@ -1,5 +1,10 @@
 import type { Clock, Timer, Timers } from '@cassiopeia/env'
-import { CassioError, errorToWire, type GivenValue, type SerialParams } from '@cassiopeia/protocol'
+import {
+  asUnknown,
+  type CassioError,
+  type GivenValue,
+  type SerialParams,
+} from '@cassiopeia/protocol'
 import type { AbortListeners } from '../dispatch/abort-listeners'
 import type { CallDeadline } from '../dispatch/call-deadline'
 import { operationName } from '../dispatch/operation-name'
@@ -101,10 +106,7 @@ export class PendingChange {
   private withOutcome(error: CassioError): CassioError {
     if (this.sent === undefined) return error
     const { key, token } = this.sent
-    const known = { ...errorToWire(error), applied: 'unknown' } as const
-    const operation = token === '' ? undefined : operationName(key, token)
-    const details = operation === undefined ? known : { ...known, operation }
-    return new CassioError(error.code, error.message, details, { cause: error.cause })
+    return asUnknown(error, token === '' ? {} : { operation: operationName(key, token) })
   }
 
   private end(): boolean {

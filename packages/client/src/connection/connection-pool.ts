@@ -4,6 +4,7 @@ import {
   type ClusterMap,
   type ClusterMember,
   type NodeCause,
+  refusesConnection,
   VALUE_BYTES_DEFAULT,
   VALUE_BYTES_MAX,
   type Welcome,
@@ -19,13 +20,6 @@ import { stampFloor } from './stamp-floor'
 import { WakeDetector } from './wake-detector'
 
 const PING_EVERY_MS = 1_000
-
-/** Handshake errors that a retry would only repeat. */
-const INCURABLE: ReadonlySet<string> = new Set([
-  'CASSIO_UNAUTHORIZED',
-  'CASSIO_PROTOCOL',
-  'CASSIO_TLS_REQUIRED',
-])
 
 export interface PoolSettings extends ConnectionSettings, CredentialOptions {
   readonly contactPoints: readonly string[]
@@ -416,7 +410,9 @@ export class ConnectionPool implements ConnectionOwner {
     node.lastError = error === this.duplicate ? undefined : error
     // A node ends a login when its user is removed, or its token has expired or was revoked.
     const isLoggedOut = error.code === 'CASSIO_UNAUTHORIZED'
-    node.isRefusing = isLoggedOut || (connection.nodeId === '' && INCURABLE.has(error.code))
+    // During the handshake, a protocol error means that the port belongs to another program.
+    const isIncurable = refusesConnection(error.code) || error.code === 'CASSIO_PROTOCOL'
+    node.isRefusing = isLoggedOut || (connection.nodeId === '' && isIncurable)
     const wasReady = this.ready.includes(node)
     // Calls fail with this cause instead of waiting, while the node is dialled again.
     if (error.userLimit === 'connections') node.isRefusing = true

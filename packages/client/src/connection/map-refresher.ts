@@ -3,8 +3,10 @@ import {
   CassioError,
   type FullMapAnswer,
   formatDuration,
+  isOfKind,
   type MapParams,
   MessageType,
+  mayPass,
 } from '@cassiopeia/protocol'
 import { AnswerShape, protocolError } from '../dispatch/answers'
 import type { Dispatcher } from '../dispatch/dispatcher'
@@ -19,13 +21,6 @@ const POLL_EVERY_MS = 10_000
  * yet.
  */
 const FIRST_ROUND = 4
-/** The errors of a cluster that has not formed yet. */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set([
-  'CASSIO_UNAVAILABLE',
-  'CASSIO_OVERLOADED',
-  'CASSIO_STALE_MAP',
-  'CASSIO_CLOSED',
-])
 
 /**
  * Fetches the cluster map: first for `connect`, then whenever a node knows a newer one or is lost,
@@ -71,7 +66,9 @@ export class MapRefresher {
         if (error.code === 'CASSIO_TIMEOUT' && transient !== undefined) {
           throw notFormed(transient, timeoutMs)
         }
-        if (!TRANSIENT_CODES.has(error.code) || error.userLimit !== undefined) throw error
+        // The dispatcher has already tried all nodes that are silent.
+        const isForming = mayPass(error.code) && !isOfKind(error.code, 'silent')
+        if (!isForming || error.userLimit !== undefined) throw error
         transient = error
         // The attempt may have taken all the time that was left.
         const leftMs = deadlineMs - this.ports.clock.monotonicMs()
@@ -186,9 +183,7 @@ function parseView(answer: unknown): ClusterView {
 
 /** Whether `fetchFirst` failed only because its time was up. */
 export function isStillForming(error: unknown): boolean {
-  if (!(error instanceof CassioError)) return false
-  const { code } = error
-  return code === 'CASSIO_CONNECTION' || code === 'CASSIO_TIMEOUT' || TRANSIENT_CODES.has(code)
+  return error instanceof CassioError && mayPass(error.code)
 }
 
 function notFormed(error: CassioError, timeoutMs: number): CassioError {

@@ -1,14 +1,10 @@
 import type { Timer } from '@cassiopeia/env'
-import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
+import { CassioError, isOfKind } from '@cassiopeia/protocol'
 import type { ClientPorts } from '../options'
 
 const TICK_MS = 1_000
 /** The event loop is never this late when it is merely busy. */
 const LATE_MS = 2_000
-const TRANSIENT_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'CASSIO_TIMEOUT',
-  'CASSIO_CONNECTION',
-])
 
 /**
  * Calls `run` again when it fails because the process was paused. After a process was stopped, or
@@ -42,7 +38,7 @@ export async function retryAfterProcessPause<T>(
       // The call's timer may have fired before this one.
       checkForPause()
       const isTransient =
-        error instanceof CassioError && TRANSIENT_CODES.has(error.code) && mayRepeat(error)
+        error instanceof CassioError && isOfKind(error.code, 'silent') && mayRepeat(error)
       if (!wasPaused || !isTransient) throw error
     } finally {
       timer.cancel()

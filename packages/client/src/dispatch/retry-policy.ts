@@ -1,5 +1,5 @@
 import { jitteredBackoffMs } from '@cassiopeia/env'
-import type { CassioError, ErrorCode } from '@cassiopeia/protocol'
+import { type CassioError, type ErrorCode, isOfKind, isUnanswered } from '@cassiopeia/protocol'
 
 /**
  * Decides when a request is sent again, and how often. Pure.
@@ -62,21 +62,14 @@ export type FaultAction =
   /** Fetch the cluster map first. */
   | 'refreshMap'
 
-/** Causes for which a missing replica may soon be back. */
-const TRANSIENT_CODES: ReadonlySet<ErrorCode> = new Set([
-  'CASSIO_CONNECTION',
-  'CASSIO_CLOSED',
-  'CASSIO_TIMEOUT',
-])
-
 /**
  * Whether a call failed only because replicas were away, so that it is worth repeating until its
  * time is up. If an error has no causes, such as that of a read-only node, repeating the call would
  * not help.
  */
 export function lacksReplicas({ code, causes }: Pick<CassioError, 'code' | 'causes'>): boolean {
-  const isShort = code === 'CASSIO_UNAVAILABLE' || code === 'CASSIO_FAILED'
-  return isShort && causes.length > 0 && causes.every((cause) => TRANSIENT_CODES.has(cause.code))
+  const isShort = isOfKind(code, 'replicas')
+  return isShort && causes.length > 0 && causes.every((cause) => isUnanswered(cause.code))
 }
 
 /** @param isOnce Whether the call must not be sent again once it may have been carried out. */

@@ -10,7 +10,7 @@ import { type ClientEvents, notify } from '../events'
 import { encodeKey, type Key } from '../keys/keys'
 import { TIMEOUT_MS_MAX } from '../options'
 import type { Lease } from './lease'
-import { LeaseHeartbeats } from './lease-heartbeats'
+import { isLeaseGone, LeaseHeartbeats } from './lease-heartbeats'
 import { type LeaseWrite, LeaseWrites } from './lease-writes'
 
 export interface HeldLeaseSettings extends LeaseSessionParams {
@@ -167,8 +167,7 @@ export class HeldLease implements Lease {
     try {
       return await this.caller.call('lease-write', params, -1, { timeoutMs })
     } catch (error) {
-      const { code } = error as CassioError
-      if (code === 'CASSIO_FENCED' || code === 'CASSIO_NO_KEYSPACE') this.lose(error as Error)
+      if (isLeaseGone((error as CassioError).code)) this.lose(error as Error)
       throw error
     }
   }

@@ -1,5 +1,10 @@
 import type { Timer } from '@cassiopeia/env'
-import { CassioError, formatDuration, LEASE_CALL_MS_MAX } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ErrorCode,
+  formatDuration,
+  LEASE_CALL_MS_MAX,
+} from '@cassiopeia/protocol'
 import type { ClientPorts } from '../options'
 
 export interface HeartbeatSender {
@@ -19,12 +24,11 @@ const RETRY_MS_MAX = 1_000
 const GRID_MS = 500
 /** A heartbeat may be sent this much later to reach the next multiple, since timers are inexact. */
 const GRID_SLACK_MS = 50
-/** After these answers no later heartbeat can succeed. */
-const FINAL: ReadonlySet<string> = new Set([
-  'CASSIO_FENCED',
-  'CASSIO_FORBIDDEN',
-  'CASSIO_NO_KEYSPACE',
-])
+
+/** Whether a node has answered that the lease's session no longer exists. */
+export function isLeaseGone(code: ErrorCode): boolean {
+  return code === 'CASSIO_FENCED' || code === 'CASSIO_NO_KEYSPACE'
+}
 
 /**
  * Keeps a lease alive, and finds out by the monotonic clock when it may be lost. No keeper ends the
@@ -104,7 +108,9 @@ export class LeaseHeartbeats {
     try {
       await owner.send(Math.min(ttlMs, LEASE_CALL_MS_MAX))
     } catch (error) {
-      if (!this.isStopped && FINAL.has((error as CassioError).code)) owner.onLost(error as Error)
+      const { code } = error as CassioError
+      const isLost = isLeaseGone(code) || code === 'CASSIO_FORBIDDEN'
+      if (!this.isStopped && isLost) owner.onLost(error as Error)
       return
     }
     this.check()

@@ -1,6 +1,9 @@
 import {
+  asUnknown,
   CassioError,
+  type ErrorCode,
   type GivenValue,
+  isOfKind,
   KeyMap,
   KeySet,
   LEASE_CALL_MS_MAX,
@@ -38,14 +41,11 @@ const CALL_BYTES = 256 * 1024
 const QUEUED_MAX = 20_000
 /** After this time no earlier write of a deleted key is in flight, so the lease may forget it. */
 const FORGET_AFTER_MS = 2 * LEASE_CALL_MS_MAX
-/** A single write can cause these errors, and the node then refuses all writes of the call. */
-export const REFUSED_FOR_ONE: ReadonlySet<string> = new Set([
-  'CASSIO_FORBIDDEN',
-  'CASSIO_INVALID',
-  'CASSIO_VALUE_TOO_LARGE',
-])
-/** A node checks for these errors before it writes any key of a call. */
-const REFUSED_AS_A_WHOLE: ReadonlySet<string> = new Set([...REFUSED_FOR_ONE, 'CASSIO_FENCED'])
+
+/** Whether a single write can cause an error. The node then refuses all writes of the call. */
+export function isRefusedForOne(code: ErrorCode): boolean {
+  return isOfKind(code, 'request') || code === 'CASSIO_FORBIDDEN'
+}
 
 /**
  * Sends the writes of one lease in their order, many in one call and one call at a time. Calls that
@@ -122,14 +122,15 @@ export class LeaseWrites {
       })
     } catch (error) {
       const { code } = error as CassioError
-      if (REFUSED_FOR_ONE.has(code) && batch.some(({ group }) => group !== batch[0]!.group)) {
+      if (isRefusedForOne(code) && batch.some(({ group }) => group !== batch[0]!.group)) {
         for (const { group } of batch) group.isSentAlone = true
         this.queue.unshift(...batch)
         return
       }
       // If the cluster is out of reach, each further batch would wait for its own timeout.
       const isShared = code === 'CASSIO_TIMEOUT'
-      const isPartial = batch.length > 1 && !REFUSED_AS_A_WHOLE.has(code)
+      // A node checks for these errors before it writes any key of a call.
+      const isPartial = batch.length > 1 && !isRefusedForOne(code) && code !== 'CASSIO_FENCED'
       for (const { reject } of batch) reject(isPartial ? asUnknown(error) : error)
       if (isShared) for (const { reject } of this.queue.splice(0)) reject(notSent())
     }
@@ -153,13 +154,6 @@ export async function allWritten(writes: readonly Promise<void>[]): Promise<void
   if (failed === undefined) return
   const isPartial = settled.some(({ status }) => status === 'fulfilled')
   throw isPartial ? asUnknown(failed.reason) : failed.reason
-}
-
-/** Returns the error for several writes, of which some may have been applied. */
-function asUnknown(error: unknown): unknown {
-  if (!(error instanceof CassioError)) return error
-  const { code, message, advice, causes } = error
-  return new CassioError(code, message, { advice, causes, applied: 'unknown' })
 }
 
 function keyFenced(key: Buffer): CassioError {

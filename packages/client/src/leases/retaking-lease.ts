@@ -1,12 +1,12 @@
 import { jitteredBackoffMs, Sleeper } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { asUnknown, CassioError } from '@cassiopeia/protocol'
 import { notify } from '../events'
 import type { Key } from '../keys/keys'
 import type { ClientPorts } from '../options'
 import type { HeldLease } from './held-lease'
 import type { Lease, LeaseOptions } from './lease'
 import { LeaseMemory, type RememberedWrite } from './lease-memory'
-import { allWritten, type LeaseWrite, REFUSED_FOR_ONE } from './lease-writes'
+import { allWritten, isRefusedForOne, type LeaseWrite } from './lease-writes'
 
 export interface RetakingOwner {
   readonly ports: Pick<ClientPorts, 'timers' | 'random'>
@@ -147,7 +147,7 @@ export class RetakingLease implements Lease {
       // The list of keys may be too long only while the record still has the previous session.
       const isRefused = write.storedUnder === undefined || code === 'CASSIO_FORBIDDEN'
       if (code === 'CASSIO_FENCED' && !session.signal.aborted) memory.forget(write)
-      else if (REFUSED_FOR_ONE.has(code) && isRefused) memory.onRefused(write)
+      else if (isRefusedForOne(code) && isRefused) memory.onRefused(write)
       throw error
     } finally {
       write.isInFlight = false
@@ -228,7 +228,6 @@ export class RetakingLease implements Lease {
 
 /** Returns the error of a write that has failed for now, and that the lease will repeat. */
 function postponed(cause: CassioError): CassioError {
-  const { code, message, causes } = cause
   const advice = 'The lease remembers the write, and repeats it as soon as it can.'
-  return new CassioError(code, message, { advice, causes, applied: 'unknown' }, { cause })
+  return asUnknown(cause, { advice })
 }

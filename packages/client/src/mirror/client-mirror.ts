@@ -7,7 +7,7 @@ import {
   type MirrorChange,
   nameOfKey,
 } from '@cassiopeia/mirror'
-import { CassioError, KeyMap, keyNotation } from '@cassiopeia/protocol'
+import { CassioError, isOfKind, KeyMap, keyNotation } from '@cassiopeia/protocol'
 import type { Caller } from '../dispatch/caller'
 import { notify } from '../events'
 import { abortedError } from '../failures'
@@ -43,8 +43,6 @@ export type MirrorEvent<T = unknown, K = string> =
     }
 
 const ASCII = /^[ -~]*$/
-/** The errors of a mirror that its owner has ended. Its values stay readable. */
-const ENDED: ReadonlySet<unknown> = new Set(['CASSIO_CLOSED', 'CASSIO_ABORTED'])
 
 /**
  * A copy of all keys with a prefix that keeps itself current. Reads are answered from memory.
@@ -278,7 +276,9 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
 
   private readable(): CellMirror {
     const { cells, error } = this
-    if (error !== undefined && !(ENDED.has(error.code) && cells.isComplete)) throw error
+    // The values of a mirror that its owner has ended stay readable.
+    const isEnded = error !== undefined && isOfKind(error.code, 'stopping', 'aborted')
+    if (error !== undefined && !(isEnded && cells.isComplete)) throw error
     if (cells.isComplete) return cells
     const advice = 'Await mirror.ready first.'
     throw new CassioError('CASSIO_UNAVAILABLE', 'the mirror does not have all keys yet', { advice })

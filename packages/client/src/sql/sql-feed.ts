@@ -1,4 +1,4 @@
-import { Sleeper, sleep, type Timer } from '@cassiopeia/env'
+import { backoffMs, Sleeper, sleep, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   errorFromWire,
@@ -9,7 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { PoolNode } from '../connection/pool-node'
 import { explainUnsupported } from '../failures'
-import { type SqlRequests, TRANSIENT_CODES } from './sql-requests'
+import { isOfNode, type SqlRequests } from './sql-requests'
 import { LiveQuery, type SqlSubscription, type SubscriptionOwner } from './sql-subscription'
 import type { SqlSubscribeOptions } from './sql-types'
 
@@ -98,7 +98,7 @@ export class SqlFeed implements SubscriptionOwner {
     const { session } = this.requests.caller
     const { clock } = session.ports
     this.isRunning = true
-    for (let pauseMs = PAUSE_MS_MIN; this.queries.size > 0; ) {
+    for (let failures = 0; this.queries.size > 0; ) {
       const sinceMs = clock.monotonicMs()
       let node: PoolNode | undefined
       let connection: PoolNode['connection']
@@ -122,7 +122,8 @@ export class SqlFeed implements SubscriptionOwner {
           else this.report(query, error)
         }
         const hasLasted = clock.monotonicMs() - sinceMs > PAUSE_MS_MAX
-        pauseMs = hasLasted ? PAUSE_MS_MIN : Math.min(2 * pauseMs, PAUSE_MS_MAX)
+        failures = hasLasted ? 0 : failures + 1
+        const pauseMs = backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX)
         if (this.queries.size > 0) await this.sleeper.sleep(pauseMs)
       }
     }
@@ -268,5 +269,5 @@ export class SqlFeed implements SubscriptionOwner {
 
 /** Whether the error of one query concerns the node or the login, and so all queries. */
 function endsFeed({ code }: Pick<CassioError, 'code'>): boolean {
-  return TRANSIENT_CODES.has(code) || code === 'CASSIO_UNAUTHORIZED'
+  return isOfNode(code) || code === 'CASSIO_UNAUTHORIZED'
 }

@@ -3,6 +3,7 @@ import {
   BoundedMap,
   CassioError,
   type ErrorCode,
+  mayPass,
   type PackedSql,
   pack,
   type SqlMethod,
@@ -25,14 +26,13 @@ const WRITES_MAX = 64
 /** A node closes a connection that sends much more in one request. */
 const REQUEST_BYTES_MAX = 1024 * 1024 + 64 * 1024
 
-/** Errors that another node may not return. */
-export const TRANSIENT_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'CASSIO_CONNECTION',
-  'CASSIO_CLOSED',
-  'CASSIO_UNAVAILABLE',
-  'CASSIO_OVERLOADED',
-  'CASSIO_FAILED',
-])
+/**
+ * Whether another node may serve SQL that has failed with this code. A node that was merely slow
+ * stays the chosen one, because its view may be almost loaded.
+ */
+export function isOfNode(code: ErrorCode): boolean {
+  return (mayPass(code) && code !== 'CASSIO_TIMEOUT') || code === 'CASSIO_STAMP_AHEAD'
+}
 
 /**
  * Sends the SQL of one client to one node, and to another when that fails. Each node that gets SQL
@@ -82,9 +82,8 @@ export class SqlRequests {
         if (error !== given) withoutSql.add(node!)
         const isRenewed = error.code === 'CASSIO_UNAUTHORIZED' && session.isRenewed(connection)
         const isTransient =
-          (TRANSIENT_CODES.has(error.code) || isRenewed) && !(isWrite && error.applied !== 'none')
-        // A node that was merely slow stays the chosen one: its view may be almost loaded.
-        if (error !== given || TRANSIENT_CODES.has(error.code)) this.avoid(node)
+          (isOfNode(error.code) || isRenewed) && !(isWrite && error.applied !== 'none')
+        if (error !== given || isOfNode(error.code)) this.avoid(node)
         if (session.isClosed || clock.monotonicMs() + PAUSE_MS >= untilMs) throw error
         const { ready } = session.dispatcher().pool
         const isUnusable = (each: PoolNode) => withoutSql.has(each) || (isWrite && each.isReadOnly)

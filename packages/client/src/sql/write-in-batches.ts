@@ -1,6 +1,6 @@
 import {
+  asUnknown,
   CassioError,
-  errorToWire,
   type SqlSchemaAnswer,
   type SqlStatement,
   type SqlWriteAnswer,
@@ -70,8 +70,7 @@ export async function writeInBatches(
   } catch (error) {
     if (!(error instanceof CassioError) || totals.batches === 0) throw error
     const message = `${error.message}; earlier batches have changed ${totals.rowsAffected} rows`
-    const details = { ...errorToWire(error), applied: 'unknown' } as const
-    throw new CassioError(error.code, message, details, { cause: error })
+    throw asUnknown(error, { message })
   }
 }
 

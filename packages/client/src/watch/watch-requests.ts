@@ -3,6 +3,7 @@ import {
   CassioError,
   type HurryParams,
   heldAtLeastMs,
+  isMistake,
   packedCellsFault,
   type WatchAnswer,
   type WatchConsistency,
@@ -46,11 +47,6 @@ export interface TimedAnswer {
 /** Added to `waitMs`, for the answer to travel. */
 const GRACE_MS = 3_000
 const PAUSE_MS = 100
-/** Errors that another node would return as well. */
-const FINAL: ReadonlySet<string> = new Set([
-  ...['CASSIO_INVALID', 'CASSIO_ABORTED', 'CASSIO_FORBIDDEN'],
-  ...['CASSIO_NO_KEYSPACE', 'CASSIO_CONFIG'],
-])
 
 /** The requests of one watch. They go to one node, and to another one when that fails. */
 export class WatchRequests {
@@ -120,7 +116,10 @@ export class WatchRequests {
       const isOlder = explained !== failure && this.node !== undefined
       if (isOlder) this.unsupported.add(this.node!)
       failure = explained
-      const isFinal = !isOlder && FINAL.has((failure as CassioError).code)
+      const { code } = failure as CassioError
+      // A login that has ended may be renewed.
+      const isHopeless = isMistake(code) && code !== 'CASSIO_UNAUTHORIZED'
+      const isFinal = !isOlder && (isHopeless || code === 'CASSIO_ABORTED')
       this.node = undefined
       const { loginError } = session
       if (loginError !== undefined) {

@@ -56,6 +56,91 @@ export function isErrorCode(text: unknown): text is ErrorCode {
   return typeof text === 'string' && Object.hasOwn(ERROR_CODES, text)
 }
 
+/** What each code means for a retry. The functions below answer their questions from this table. */
+const ERROR_KINDS = {
+  // No answer came. The request may have been carried out, or may still be.
+  CASSIO_CONNECTION: 'silent',
+  CASSIO_TIMEOUT: 'silent',
+  // A node is stopping, or the client was closed. Requests in progress get no answer.
+  CASSIO_CLOSED: 'stopping',
+  // The node cannot take the request now, but probably can in a moment.
+  CASSIO_OVERLOADED: 'busy',
+  CASSIO_STALE_MAP: 'busy',
+  // The node lacks replicas. The replicas may return, or another node may reach them.
+  CASSIO_UNAVAILABLE: 'replicas',
+  CASSIO_FAILED: 'replicas',
+  // Only an attempt with a new stamp can succeed.
+  CASSIO_STAMP_AHEAD: 'stamp',
+  CASSIO_STAMP_OLD: 'stamp',
+  // Compaction or an operator may free space.
+  CASSIO_DISK_FULL: 'space',
+  // The caller must correct the request, its login or an option.
+  CASSIO_INVALID: 'request',
+  CASSIO_KEY_TOO_LARGE: 'request',
+  CASSIO_VALUE_TOO_LARGE: 'request',
+  CASSIO_UNAUTHORIZED: 'access',
+  CASSIO_FORBIDDEN: 'access',
+  CASSIO_CONFIG: 'settings',
+  CASSIO_NO_KEYSPACE: 'settings',
+  CASSIO_ADDRESS_IN_USE: 'settings',
+  CASSIO_BUCKET_REFUSED: 'settings',
+  // The two sides of a connection do not fit together. Other nodes may be set up correctly.
+  CASSIO_TLS_REQUIRED: 'peer',
+  CASSIO_IDENTITY: 'peer',
+  CASSIO_FOUNDING_MISMATCH: 'peer',
+  // The cluster's present state rules the request out, or the caller has given the request up.
+  CASSIO_REFUSED: 'state',
+  CASSIO_FENCED: 'state',
+  CASSIO_LOCKED: 'state',
+  CASSIO_QUOTA: 'state',
+  CASSIO_ABORTED: 'aborted',
+  // A disk or a bucket has failed. Another replica may still have the data.
+  CASSIO_CORRUPT: 'storage',
+  CASSIO_STORAGE: 'storage',
+  CASSIO_BUCKET_UNAVAILABLE: 'storage',
+  // A program has misbehaved, so nothing is known about the request.
+  CASSIO_PROTOCOL: 'bug',
+  CASSIO_INTERNAL: 'bug',
+} as const
+
+/** This type does not compile if a code lacks its row. */
+export type ErrorKind = (typeof ERROR_KINDS)[ErrorCode]
+
+/** Whether a code is of one of these kinds. The code of an error that is not ours is of no kind. */
+export function isOfKind(code: unknown, ...kinds: readonly ErrorKind[]): boolean {
+  return isErrorCode(code) && kinds.includes(ERROR_KINDS[code])
+}
+
+/** Whether the call has ended without the node's answer to the request. */
+export function isUnanswered(code: unknown): boolean {
+  return isOfKind(code, 'silent', 'stopping')
+}
+
+/** Whether the same node or replica may answer the same request soon. */
+export function isMomentary(code: unknown): boolean {
+  return isOfKind(code, 'silent', 'stopping', 'busy')
+}
+
+/** Whether the cluster may serve the same request soon, although nobody corrects anything. */
+export function mayPass(code: unknown): boolean {
+  return isOfKind(code, 'silent', 'stopping', 'busy', 'replicas')
+}
+
+/** Whether every attempt will fail until somebody corrects the request, a grant or an option. */
+export function isMistake(code: unknown): boolean {
+  return isOfKind(code, 'request', 'access', 'settings')
+}
+
+/** Whether the cluster has judged the request itself, so that every node would refuse it now. */
+export function isRejected(code: unknown): boolean {
+  return isMistake(code) || isOfKind(code, 'state')
+}
+
+/** Whether a node will refuse every further connection, until an operator does something. */
+export function refusesConnection(code: unknown): boolean {
+  return isOfKind(code, 'access', 'peer')
+}
+
 /** One node's error in a failed request. */
 export interface NodeCause {
   /** The node's address, or its id if the address is unknown. */
@@ -168,6 +253,49 @@ recognizeCopies(CassioError, 'CassioError')
 /** The error for wrong input. @param advice What to do, unless the message says so. */
 export function invalid(message: string, advice?: string): CassioError {
   return new CassioError('CASSIO_INVALID', message, advice === undefined ? {} : { advice })
+}
+
+/**
+ * Whether a client's later attempt of the same request may succeed. Only an idempotent request may
+ * be repeated if `applied` is 'unknown'.
+ */
+export function isTransient(error: unknown): boolean {
+  if (!(error instanceof CassioError)) return false
+  // A client that has been closed itself never reports an unknown outcome with this code.
+  if (error.code === 'CASSIO_CLOSED') return error.applied === 'unknown'
+  return mayPass(error.code) || isOfKind(error.code, 'space')
+}
+
+/**
+ * Whether a node may have carried out a call that has failed. The transport does not know which
+ * calls change something, so its own errors say `applied: 'none'`.
+ */
+export function mayHaveApplied({ code, applied }: CassioError): boolean {
+  return applied !== 'none' || isUnanswered(code) || isOfKind(code, 'bug')
+}
+
+/**
+ * Returns an error with `applied: 'unknown'`. An error that is not ours stays as it is.
+ * @param changes The other fields that differ.
+ */
+export function asUnknown<Thrown>(
+  error: Thrown,
+  changes?: Partial<WireError>,
+): Thrown | CassioError {
+  if (!(error instanceof CassioError)) return error
+  const { code, message, ...details } = { ...errorToWire(error), ...changes }
+  const cause = error.cause ?? error
+  return new CassioError(code, message, { ...details, applied: 'unknown' }, { cause })
+}
+
+/**
+ * Returns the error to report when a repeat has failed, and an earlier attempt may have taken
+ * effect. A repeat is rejected or given up only after it has looked for the earlier attempt. Any
+ * other error says nothing about that attempt.
+ */
+export function errorOfRepeat<Thrown>(error: Thrown): Thrown | CassioError {
+  if (!(error instanceof CassioError)) return error
+  return isRejected(error.code) || isOfKind(error.code, 'aborted') ? error : asUnknown(error)
 }
 
 /** The error as plain data, for the wire and for `--json`. */

@@ -5,9 +5,16 @@ import {
   type ErrorCode,
   encodeFault,
   errorFromWire,
+  errorOfRepeat,
   errorToWire,
   isErrorCode,
+  isMomentary,
+  isTransient,
+  isUnanswered,
+  mayHaveApplied,
+  mayPass,
   pack,
+  refusesConnection,
   unpack,
 } from '../../src'
 
@@ -62,6 +69,40 @@ describe('errors', () => {
     const error = errorFromWire(wire)
     expect(error.causes).toEqual([good])
     expect([error.applied, error.received]).toEqual(['none', undefined])
+  })
+
+  it.each<[string, (code: ErrorCode) => boolean, string]>([
+    ['isUnanswered', isUnanswered, 'CLOSED CONNECTION TIMEOUT'],
+    ['isMomentary', isMomentary, 'CLOSED CONNECTION OVERLOADED STALE_MAP TIMEOUT'],
+    [
+      'isTransient',
+      (code) => isTransient(new CassioError(code, 'm')),
+      'CONNECTION DISK_FULL FAILED OVERLOADED STALE_MAP TIMEOUT UNAVAILABLE',
+    ],
+    [
+      'mayHaveApplied',
+      (code) => mayHaveApplied(new CassioError(code, 'm')),
+      'CLOSED CONNECTION INTERNAL PROTOCOL TIMEOUT',
+    ],
+    [
+      'refusesConnection',
+      refusesConnection,
+      'FORBIDDEN FOUNDING_MISMATCH IDENTITY TLS_REQUIRED UNAUTHORIZED',
+    ],
+  ])('errors: %s: holds for exactly its codes', (_name, question, names) => {
+    const codes = (Object.keys(ERROR_CODES) as ErrorCode[]).filter((code) => question(code))
+    expect(codes.sort()).toEqual(names.split(' ').map((name) => `CASSIO_${name}`))
+  })
+
+  it('errors: a failed repeat: only a verdict on the request rules the first attempt out', () => {
+    const appliedAfter = (code: ErrorCode) => errorOfRepeat(new CassioError(code, 'm')).applied
+    expect([appliedAfter('CASSIO_INVALID'), appliedAfter('CASSIO_FENCED')]).toEqual([
+      'none',
+      'none',
+    ])
+    for (const code of (Object.keys(ERROR_CODES) as ErrorCode[]).filter(mayPass)) {
+      expect([code, appliedAfter(code)]).toEqual([code, 'unknown'])
+    }
   })
 
   it('errors: isErrorCode: own codes only', () => {

@@ -265,18 +265,18 @@ export class NodeCalls {
   }
 
   private transaction(params: unknown, deadlineMs: number, isFirst: boolean): Promise<unknown> {
-    const { transactions, redis, node } = this.parts
+    const { transactions, serial, node } = this.parts
     const options = this.serialOptionsOf(params, deadlineMs, isFirst)
     if (!isFirst) return answerTransaction(transactions, params, options)
     const level = levelIn(params)
     const { forwarded } = options.keyspaces
     const elsewhere = (untilMs: number, keys: readonly Buffer[], bytes: number) =>
-      redis.others.askMeetingNode(
-        'transaction',
-        { ...(params as object), ...forwarded },
-        { keys, level, deadlineMs: untilMs },
+      serial.forwarder.runOnce({
+        method: 'transaction',
+        params: { ...(params as object), ...forwarded },
+        visit: { keys, level, deadlineMs: untilMs },
         bytes,
-      ) as Promise<TransactionAnswer> | undefined
+      }) as Promise<TransactionAnswer> | undefined
     const run: TransactionCoordinator['run'] = (program, keys, untilMs, given) =>
       node.keyService.runTransaction(program, keys, { ...given, level, deadlineMs: untilMs })
     return answerTransaction({ run }, params, options, elsewhere)
@@ -293,7 +293,9 @@ export class NodeCalls {
       deadlineMs,
       (method, given) => this.answerPeer(from, method, given, deadlineMs),
       (keys) =>
-        keys.some((key) => serial.isContended(key)) ? serial.meetingNodeFor({ keys }) : undefined,
+        keys.some((key) => serial.isContended(key))
+          ? serial.forwarder.meetingNodeFor({ keys })
+          : undefined,
     )
   }
 

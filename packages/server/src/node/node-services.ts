@@ -18,7 +18,6 @@ import { Membership, type MembershipOwner } from '../cluster/topology/membership
 import type { HealthSource } from '../protocols/http/health'
 import { HttpGateway } from '../protocols/http/http-gateway'
 import type { ClientSession } from '../protocols/native/client-session'
-import { OtherNodes } from '../protocols/redis/other-nodes'
 import { RespGateway } from '../protocols/redis/resp-gateway'
 import { Coordinator } from '../replication/coordinator/coordinator'
 import { RepairService } from '../replication/repair/repair-service'
@@ -385,8 +384,7 @@ function connectProtocols(
   const { membership, members, repair, access, context, leases } = below
   const nowMs = () => time.refresh()
   const sql = () => below.sql.load()
-  const others = new OtherNodes(calls, serial, nowMs, ports)
-  const redis = new RespGateway(context, others, {
+  const redis = new RespGateway(context, serial.forwarder, {
     tuning: ports.tuning,
     calls,
     regular: below.regular,

@@ -38,6 +38,20 @@ describe('node', () => {
     await cluster.close()
   })
 
+  test('node: its clock is an hour ahead: SQL goes to another node', async () => {
+    const cluster = await startCluster({ simulated: true, seed: 1, node: { partitionBits: 10 } })
+    const client = new CassioClient({
+      contactPoints: cluster.contactPoints.slice(0, 1),
+      ports: cluster.clientPorts(),
+    })
+    await cluster.run(client.connect())
+    cluster.skewClock(0, 3_600_000)
+    await cluster.advance(3_000)
+    expect([...(await cluster.run(client.sql.query('SELECT 1 AS one')))]).toEqual([{ one: 1 }])
+    await cluster.run(client.disconnect())
+    await cluster.close()
+  })
+
   const YEARS_MS = 13 * 365 * 24 * 3_600_000
 
   test.each([

@@ -1,4 +1,4 @@
-import { forEachLimited, sleep, tuningOf } from '@cassiopeia/env'
+import { backoffMs, forEachLimited, sleep, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   invariant,
@@ -210,7 +210,7 @@ export class Writer {
   private async pause(conflicts: number): Promise<void> {
     const { timers, random } = this.owner.ports
     if (conflicts <= this.conflictsWithoutPause) return
-    await sleep(timers, random.unit() * Math.min(PAUSE_MS_MAX, 2 ** conflicts))
+    await sleep(timers, random.unit() * backoffMs(conflicts, 1, PAUSE_MS_MAX))
   }
 
   /** @throws CassioError CASSIO_TIMEOUT if no time is left. */

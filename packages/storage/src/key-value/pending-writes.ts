@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { asUnknown, CassioError } from '@cassiopeia/protocol'
 import type { WriteSink } from '../store'
 
 type Resolve = () => void
@@ -62,7 +62,7 @@ export class PendingWrites implements WriteSink {
     this.errors[token] = undefined
     this.free.push(token)
     if (error === undefined) resolve()
-    else reject(this.written[token] === 0 ? error : withUnknown(error))
+    else reject(this.written[token] === 0 ? error : asUnknown(error))
   }
 
   private addToken(): number {
@@ -80,12 +80,6 @@ export class PendingWrites implements WriteSink {
     this.newResolve = resolve
     this.newReject = reject
   }
-}
-
-/** Says that some of the cells may have been written. */
-function withUnknown(error: CassioError): CassioError {
-  if (error.applied === 'unknown') return error
-  return new CassioError(error.code, error.message, { applied: 'unknown' }, { cause: error })
 }
 
 function overtaken(): CassioError {

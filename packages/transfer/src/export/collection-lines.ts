@@ -1,4 +1,4 @@
-import { readEntry, readPages, retried } from '@cassiopeia/backup'
+import { readEntry, readPages } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
 import { abbreviate, CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
@@ -21,7 +21,7 @@ export async function* collectionLines(
 ): AsyncGenerator<StoredEntry, void> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     if (yield* pageLines(client, key, request, retryPolicy)) return
-    const entry = await retried(retryPolicy, () => readEntry(client, key, request))
+    const entry = await retryPolicy.run(() => readEntry(client, key, request))
     if (entry === 'large') continue
     if (entry !== undefined) yield { ...entry, key, value: entry.value as StoredValue }
     return

@@ -1,4 +1,4 @@
-import { FenceWriter, InFlightCalls, keyId, retried, StagedWrite } from '@cassiopeia/backup'
+import { FenceWriter, InFlightCalls, keyId, StagedWrite } from '@cassiopeia/backup'
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { abbreviate, CassioError, invalid, isTransient, KeyMap } from '@cassiopeia/protocol'
@@ -270,7 +270,7 @@ class ImportRun {
         const fence = this.fenceOf(record)
         if (fence !== undefined && client !== undefined) {
           const saved = { fence, stamp: stamp! }
-          await retried(retryPolicy, async () => (await this.fences()).raise(key, saved, request))
+          await retryPolicy.run(async () => (await this.fences()).raise(key, saved, request))
         }
         const receipt = await this.staged?.commit({ ...expiry, unlessNewerThan })
         this.countWritten(receipt ?? { superseded: false })

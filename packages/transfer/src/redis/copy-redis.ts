@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { retried, StagedWrite } from '@cassiopeia/backup'
+import { StagedWrite } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { CassioError, FeatureLevel, featureLevelOf, isTransient } from '@cassiopeia/protocol'
@@ -370,7 +370,7 @@ export class RedisCopy {
   }
 
   private retry<Result>(call: () => Promise<Result>): Promise<Result> {
-    return retry(this.retryPolicy, call)
+    return this.retryPolicy.run(call, readable)
   }
 
   private readonly progress = (): Progress => {
@@ -407,16 +407,8 @@ export function reasonOf(error: unknown): Reason | undefined {
   return error.code === 'CASSIO_KEY_TOO_LARGE' ? { what: 'key' } : undefined
 }
 
-/** Repeats a call as long as its errors may pass. @throws CassioError */
-export function retry<Result>(
-  retryPolicy: RetryPolicy,
-  call: () => Promise<Result>,
-): Promise<Result> {
-  return retried(retryPolicy, call, readable)
-}
-
 /** Turns a final refusal by Redis into an error with a code. */
-function readable(error: unknown): unknown {
+export function readable(error: unknown): unknown {
   if (!(error instanceof RedisErrorReply)) return error
   return new CassioError(
     'CASSIO_INVALID',

@@ -14,7 +14,7 @@ import type { Progress } from '../common/progress'
 import { prefixed } from '../import/run-import'
 import { compareKey } from './compare-key'
 import type { Login } from './connection'
-import { reasonOf, retry, takesPages, whileReplaced } from './copy-redis'
+import { readable, reasonOf, takesPages, whileReplaced } from './copy-redis'
 import { KeyQueue, type Work } from './key-queue'
 import { SkippedKeys } from './skipped-keys'
 import { RedisSource, SCAN_START } from './source'
@@ -165,7 +165,7 @@ export class RedisVerify {
   }
 
   private retry<Result>(call: () => Promise<Result>): Promise<Result> {
-    return retry(this.retryPolicy, call)
+    return this.retryPolicy.run(call, readable)
   }
 }
 

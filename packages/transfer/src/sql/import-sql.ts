@@ -3,8 +3,8 @@ import { InFlightCalls } from '@cassiopeia/backup'
 import type { ClientSql, SqlOptions } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import {
+  asUnknown,
   CassioError,
-  errorToWire,
   invalid,
   isTransient,
   type SqlSchemaAnswer,
@@ -183,8 +183,7 @@ class SqlImport {
       if (!(error instanceof CassioError)) throw error
       const [count, all] = [this.imported + this.present, total].map((n) => n.toLocaleString('en'))
       const message = `${error.message}; ${count} of ${all} rows were imported`
-      const details = { ...errorToWire(error), advice: error.advice, applied: 'unknown' } as const
-      throw new CassioError(error.code, message, details, { cause: error })
+      throw asUnknown(error, { message })
     }
     await options.state?.remove()
   }

@@ -17,7 +17,7 @@ import {
   nodeProbes,
   silentLogger,
 } from '@cassiopeia/env'
-import { CassioError, formatDuration } from '@cassiopeia/protocol'
+import { CassioError, formatDuration, refusesConnection } from '@cassiopeia/protocol'
 import { renderJson, renderMessage } from '../../output/value'
 import { askHiddenOnTerminal } from '../../process/ask-on-terminal'
 import { ExitCode } from '../../process/exit-codes'
@@ -77,7 +77,7 @@ export async function runRender(
   try {
     // A renderer that keeps running waits for the cluster, but fails on bad credentials.
     await connected.catch((error: CassioError) => {
-      if (isOneShot || REFUSALS.includes(error.code)) throw error
+      if (isOneShot || refusesConnection(error.code)) throw error
       onProblem(error)
     })
     const ports = { ...nodePorts({ logger }), probes: nodeProbes(), files: new NodeConfigFiles() }
@@ -115,8 +115,6 @@ export async function runRender(
     await client.disconnect()
   }
 }
-
-const REFUSALS: readonly string[] = ['CASSIO_SECRET', 'CASSIO_UNAUTHORIZED', 'CASSIO_TLS_REQUIRED']
 
 function ended(signal: AbortSignal): Promise<unknown> {
   return once(signal, 'abort')

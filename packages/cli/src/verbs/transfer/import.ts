@@ -1,5 +1,5 @@
 import { processClock } from '@cassiopeia/env'
-import { CassioError, ERROR_CODES, invalid, KEY_KINDS } from '@cassiopeia/protocol'
+import { asUnknown, type CassioError, ERROR_CODES, invalid, KEY_KINDS } from '@cassiopeia/protocol'
 import {
   type CheckpointFile,
   type Difference,
@@ -241,10 +241,9 @@ function explainPartial(
   state: CheckpointFile | undefined,
 ): CassioError {
   const error = toCassioError(cause)
-  const { code, causes } = error
   const message = `${error.message}; ${renderKeys(imported)} were already imported`
   const next = state?.canResume ? 'Then continue with --resume.' : ''
   const isPlain = error.advice === ERROR_CODES.CASSIO_INVALID
   const advice = [isPlain ? 'Correct the file.' : error.advice, next].join(' ').trim()
-  return new CassioError(code, message, { applied: 'unknown', causes, advice }, { cause: error })
+  return asUnknown(error, { message, advice })
 }

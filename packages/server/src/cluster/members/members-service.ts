@@ -1,6 +1,7 @@
 import { type Disk, type Logger, sleep, type Timers, type Tuning, tuningOf } from '@cassiopeia/env'
 import {
   type AccessEdit,
+  asUnknown,
   CassioError,
   type ClusterBackups,
   type ClusterMap,
@@ -12,6 +13,8 @@ import {
   type MembersAnswer,
   type MembersParams,
   type MoveReport,
+  mayHaveApplied,
+  mayPass,
   type RestoreAnswer,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
@@ -270,12 +273,12 @@ export class MembersService {
       try {
         return await LEADER.remote(calls, peer)[method](call as never)
       } catch (error) {
-        const { code, message, applied } = error as CassioError
-        // The leader may have proposed the change in time.
-        if (code === 'CASSIO_TIMEOUT') throw new CassioError(code, message, { applied: 'unknown' })
+        const { code } = error as CassioError
+        // The leader may have proposed the change, although its answer is missing.
+        const isUnclear = mayHaveApplied(error as CassioError)
         const mayTryNext = code === 'CASSIO_UNAVAILABLE' || code === 'CASSIO_CONNECTION'
-        if (!mayTryNext) throw error
-        passed.isUnclear ||= code === 'CASSIO_CONNECTION' || applied === 'unknown'
+        if (!mayTryNext) throw isUnclear ? asUnknown(error) : error
+        passed.isUnclear ||= isUnclear
       }
     }
     throw this.withoutLeader(view, passed.isUnclear)
@@ -559,8 +562,7 @@ export class MembersService {
       }
     } catch (error) {
       const { code, message } = error as CassioError
-      const isUsual = ['CASSIO_STALE_MAP', 'CASSIO_UNAVAILABLE', 'CASSIO_CLOSED'].includes(code)
-      if (!isUsual) logger.error('members cannot change', { code, reason: message })
+      if (!mayPass(code)) logger.error('members cannot change', { code, reason: message })
     } finally {
       this.isRebalancing = false
     }

@@ -6,12 +6,14 @@ import {
   type ControlMethod,
   decodeClusterMap,
   type FullMapAnswer,
+  isRejected,
   type JoinParams,
   type MapParams,
   type MembersAnswer,
   MessageType,
   PROTOCOL_VERSION,
   parseAddress,
+  refusesConnection,
   type Welcome,
 } from '@cassiopeia/protocol'
 import type { NodeSettings } from '../../base/common/options'
@@ -30,14 +32,6 @@ const CALL_TIMEOUT_MS = 15_000
 const PAUSE_MS = 1_000
 /** Besides its seeds, a node asks at most this many members that have called it. */
 const CALLERS_MAX = 8
-/** Errors that will not go away by trying again. */
-const LASTING: ReadonlySet<string> = new Set([
-  'CASSIO_REFUSED',
-  'CASSIO_UNAUTHORIZED',
-  'CASSIO_TLS_REQUIRED',
-  'CASSIO_IDENTITY',
-  'CASSIO_INVALID',
-])
 
 /**
  * Lets a new node join an existing cluster. The node calls the addresses in its option `join` as a
@@ -170,7 +164,7 @@ export class Joining implements PeerLinkOwner {
           failure = error as CassioError
         }
         if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node was stopped')
-        if (LASTING.has(failure.code)) throw failure
+        if (isRejected(failure.code) || refusesConnection(failure.code)) throw failure
       }
       const reason = failure?.message ?? 'not reached yet'
       // A founding member usually finds no cluster, so that is no warning.

@@ -11,6 +11,7 @@ import {
   isLoopbackHost,
   PROTOCOL_VERSION,
   parseAddress,
+  refusesConnection,
   unpack,
   type Welcome,
 } from '@cassiopeia/protocol'
@@ -29,13 +30,6 @@ import { MapExchange, type MapExchangeOwner } from './map-exchange'
 import { checkReadsAccess, MAP_FORMAT } from './map-format'
 import { MapStore, type MapStoreOwner } from './map-store'
 import { clusterMapPath, type NodeIdentity } from './node-identity'
-
-const LASTING: ReadonlySet<string> = new Set([
-  'CASSIO_IDENTITY',
-  'CASSIO_FOUNDING_MISMATCH',
-  'CASSIO_UNAUTHORIZED',
-  'CASSIO_TLS_REQUIRED',
-])
 
 /**
  * After this many heartbeats without any peer, the node also tries the addresses in its options.
@@ -461,9 +455,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const reason = error?.message ?? 'closed'
     if (this.closed || this.complaints.get(peer) === reason) return
     this.complaints.set(peer, reason)
-    // These errors last until an operator does something.
-    const isLasting = error !== undefined && LASTING.has(error.code)
-    const level = isLasting ? 'error' : 'warn'
+    const level = refusesConnection(error?.code) ? 'error' : 'warn'
     this.ports.logger[level](event, { peer: peer.name, code: error?.code, reason })
   }
 

@@ -5,7 +5,7 @@ import {
   isErrorCode,
 } from '@cassiopeia/protocol'
 import type { ForwardedLogin } from '../../cluster/access/login'
-import { NotForwarded } from '../../replication/transactions/forwarding'
+import { NotForwarded } from '../../replication/paxos/forwarder'
 import type { Elsewhere } from '../../replication/transactions/transaction-job'
 import type { Caller, CommandSpec } from './command'
 import { Encoded, type Reply, ReplyError } from './protocol/reply'
@@ -81,7 +81,7 @@ interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 
 /**
  * Lets another node execute commands.
  * @returns undefined if this node should execute them itself. The promise resolves to the replies,
- *   or to undefined if a watched key has changed. It rejects as `OtherNodes.askMeetingNode` does.
+ *   or to undefined if a watched key has changed. It rejects as `Forwarder.runOnce` does.
  */
 export function forward(
   caller: Caller,
@@ -107,16 +107,15 @@ export function forward(
     ...forwarded,
   }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
-  return gateway.others
-    .askMeetingNode('resp', params, { keys, keyspaceId: keyspace?.id, level, deadlineMs }, bytes)
-    ?.then((given) => {
-      const { replies, messages, changed } = parseAnswer(given, commands.length)
-      for (const key of changed) gateway.waiters.wake(key)
-      for (const [channel, message] of messages) void gateway.publish(channel, message)
-      return replies?.map((reply) =>
-        Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
-      )
-    })
+  const visit = { keys, keyspaceId: keyspace?.id, level, deadlineMs }
+  return gateway.forwarder.runOnce({ method: 'resp', params, visit, bytes })?.then((given) => {
+    const { replies, messages, changed } = parseAnswer(given, commands.length)
+    for (const key of changed) gateway.waiters.wake(key)
+    for (const [channel, message] of messages) void gateway.publish(channel, message)
+    return replies?.map((reply) =>
+      Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
+    )
+  })
 }
 
 export function forwardedBytes(parts: readonly Buffer[]): number {

@@ -17,6 +17,7 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { OutputBudget } from '../../base/transport/output-budget'
 import { TimeSlices } from '../../base/transport/time-slices'
 import { WaitQueue } from '../../replication/coordinator/wait-queue'
+import type { Forwarder } from '../../replication/paxos/forwarder'
 import type { KeyService } from '../../services/keys/key-service'
 import type { NodeContext } from '../../services/keys/node-context'
 import { RequestBudget } from '../../services/keys/request-budget'
@@ -25,7 +26,6 @@ import type { ClientState } from './client-state'
 import { GATHERED_MAX, GatheredReads } from './gathered-reads'
 import { KeyWaiters } from './key-waiters'
 import { KNOWN_BYTES_MAX, KnownReplies } from './known-replies'
-import type { OtherNodes } from './other-nodes'
 import { ReplyPages } from './protocol/reply-buffer'
 import { ErrorCounts } from './protocol/reply-errors'
 import type { RequestLimits } from './protocol/request-reader'
@@ -156,7 +156,7 @@ export class RespGateway {
 
   constructor(
     readonly node: NodeContext,
-    readonly others: OtherNodes,
+    readonly forwarder: Forwarder,
     ports: Pick<Ports, 'tuning'> & AnnouncementPorts,
   ) {
     const tuning = tuningOf(ports)

@@ -7,7 +7,7 @@
  */
 import { partitionOfKey } from '@cassiopeia/placement'
 import { invariant, KeySet, kindOfKey, ownRefusal, withoutKeyspace } from '@cassiopeia/protocol'
-import { NotForwarded } from '../../replication/transactions/forwarding'
+import { NotForwarded } from '../../replication/paxos/forwarder'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../services/keys/transaction-keys'
 import { Glob } from './arguments/glob'

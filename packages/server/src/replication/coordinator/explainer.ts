@@ -11,6 +11,7 @@ import {
   type Explanation,
   formatStamp,
   isHeaderCell,
+  isOfKind,
   keyHash,
   type PurgeState,
   type ReplicaVote,
@@ -247,8 +248,7 @@ function describe(
     latencyMs,
   }
   if (!('vote' in result)) {
-    const isSilent = result.code === 'CASSIO_TIMEOUT' || result.code === 'CASSIO_CONNECTION'
-    const state = isSilent ? 'silent' : 'refused'
+    const state = isOfKind(result.code, 'silent') ? 'silent' : 'refused'
     const nothing = { stamp: null, valueBytes: 0, expiryMs: 0, provenMs: 0 }
     return { ...who, state, verdict: 'silent', ...nothing }
   }

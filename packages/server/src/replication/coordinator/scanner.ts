@@ -7,8 +7,8 @@ import {
   ConsistencyLevel,
   cellKey,
   cellWithoutValue,
-  type ErrorCode,
   invariant,
+  isMomentary,
   isScanned,
   KeyMap,
   type PackedPage,
@@ -70,13 +70,6 @@ const SHARE_SLACK_CELLS = 16
 const PROPOSALS_MAX = 128
 /** A round that is this old has been finished, by its coordinator or by a replica. */
 const ROUND_AGE_MS_MAX = 60_000
-
-const TRANSIENT_CODES: ReadonlySet<ErrorCode> = new Set([
-  'CASSIO_STALE_MAP',
-  'CASSIO_TIMEOUT',
-  'CASSIO_OVERLOADED',
-  'CASSIO_CLOSED',
-])
 
 /** The result of a request to the replicas. */
 interface Asked {
@@ -444,7 +437,7 @@ function isLoss(error: unknown): boolean {
 
 /** Whether a replica may answer the same request soon. */
 function isTransient(error: unknown): boolean {
-  return isLoss(error) || TRANSIENT_CODES.has((error as CassioError).code)
+  return isLoss(error) || isMomentary((error as CassioError).code)
 }
 
 /**

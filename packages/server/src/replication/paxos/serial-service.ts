@@ -1,4 +1,4 @@
-import { type Ports, sleep, type Timer, tuningOf } from '@cassiopeia/env'
+import { type Ports, type Timer, tuningOf } from '@cassiopeia/env'
 import { partitionOfKey, partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -7,15 +7,12 @@ import {
   ConsistencyLevel,
   checkSizes,
   compareStamps,
-  givenBytesOf,
   invariant,
   isHomeIn,
   type KeyLock,
   keyHash,
   keyspaceIdOfKey,
   momentOf,
-  type SerialAnswer,
-  type SerialParams,
   STAMP_BYTES,
   type StampText,
   stampText,
@@ -37,8 +34,8 @@ import { SerialReplica } from './acceptor/serial-replica'
 import { StepService } from './acceptor/step-service'
 import { ContendedKeys } from './common/contended-keys'
 import { type PaxosTuning, paxosTuning } from './common/paxos-tuning'
-import type { Home, Place, Visit } from './home/home'
-import type { HomeAnswer, Luggage } from './home/home-call'
+import { Forwarder } from './forwarder'
+import type { Home, Visit } from './home/home'
 import { type KeyState, keyStateOf, type Task } from './operations/advance'
 import { awaitReplicas } from './proposer/await-replicas'
 import { type Electorate, type ElectorateParts, electorateOf } from './proposer/electorate'
@@ -93,12 +90,6 @@ const FINISHED_MAX = 32
 /** `newToken` builds each name here. Its counter stays 0. */
 const TOKEN = Buffer.alloc(STAMP_BYTES)
 const IDLE_SLOTS = 4_096
-/** How late another node's timers may run. */
-const GRACE_MS = 20
-/** With less time left, another node is not asked again. */
-const ASKED_MS_MIN = 100
-/** Errors that end the call to another node, but say nothing about the operation. */
-const LOST: ReadonlySet<string> = new Set(['CASSIO_CONNECTION', 'CASSIO_CLOSED', 'CASSIO_TIMEOUT'])
 
 /** The parts that transactions need on a node that is the only replica of all keys. */
 export interface SoleNodeParts {
@@ -126,6 +117,7 @@ export class SerialService {
   readonly headers: Headers
   readonly sender: StepSender
   readonly steps: StepService
+  readonly forwarder: Forwarder
   /** Undefined as long as the cluster has no datacenters. */
   home: Home | undefined
   private view: ClusterView | undefined
@@ -138,7 +130,6 @@ export class SerialService {
   private readonly idle = new Uint8Array(IDLE_SLOTS)
   private timer: Timer | undefined
   private finishing = 0
-  private passedOn = 0
   private awaiting = 0
   /**
    * When this node last tried to finish the round of a promise. Rounds that cannot be finished must
@@ -161,6 +152,12 @@ export class SerialService {
     this.sender = new StepSender({ own: this.steps, calls, sendAsCall, timers: ports.timers, time })
     const [known, hedges] = [new KnownCells(tuning), new Hedges(ports.timers, time)]
     this.electorateParts = { sender: this.sender, hints, known, hedges, tuning }
+    this.forwarder = new Forwarder({
+      ...{ stamper, calls, time, ports, hasLeaders: tuning.hasLeaders },
+      view: () => this.view,
+      home: () => this.home,
+      partitionOf: (key) => this.partitionOf(key),
+    })
     this.headers = new Headers({
       store,
       local,
@@ -502,8 +499,8 @@ export class SerialService {
    * cells that other datacenters have yet to get, or that headers list.
    */
   get inFlight(): number {
-    const background = this.headers.inFlight + (this.home?.inFlight ?? 0)
-    return this.coordinator.size + this.immediate.size + this.passedOn + this.awaiting + background
+    const elsewhere = this.forwarder.inFlight + this.headers.inFlight + (this.home?.inFlight ?? 0)
+    return this.coordinator.size + this.immediate.size + this.awaiting + elsewhere
   }
 
   /**
@@ -567,112 +564,6 @@ export class SerialService {
     }
   }
 
-  /**
-   * Returns the other node that should coordinate operations on a key. Usually all nodes choose the
-   * same one, so that no rounds conflict.
-   * @returns undefined if it is this node.
-   */
-  leaderOf(key: Buffer): PeerLink | undefined {
-    const view = this.viewForForwarding
-    if (view === undefined || !this.tuning.hasLeaders) return undefined
-    const { holders, scheme } = view.rowOf(this.partitionOf(key))
-    const serves = (seat: number) =>
-      isHomeIn(scheme, view.datacenterOf(seat)) &&
-      view.isLive(seat) &&
-      this.hasRightClock(view.peers[seat])
-    const leader = view.peers[holders.find(serves) ?? view.ownIndex]
-    return leader?.isUsable === true && leader.isSerial === true ? leader : undefined
-  }
-
-  /**
-   * Forwards a client's call to the key's leader. The leader gets half of the remaining time, and
-   * is asked again as long as it is responsive: rounds of this node would conflict with the
-   * leader's and delay both.
-   * @returns undefined if the other node is silent, has a wrong clock, or does not reach the other
-   * replicas, or if its link is full. This node may carry out the call then: the other one may have
-   * done so, but will not begin any more.
-   * @throws CassioError of that node.
-   */
-  forward(
-    leader: PeerLink,
-    params: SerialParams,
-    deadlineMs: number,
-  ): Promise<SerialAnswer | undefined> {
-    const { calls } = this.parts
-    const { command } = params
-    const bringsData = command.do === 'set' || command.do === 'collection'
-    const isTooMuch = bringsData && !leader.hasBudgetFor(givenBytesOf(command))
-    if (isTooMuch) return Promise.resolve(undefined)
-    return this.askUntilSilent(leader, params, deadlineMs, (each, givenMs) =>
-      calls.call(leader, 'serial', each, givenMs),
-    ) as Promise<SerialAnswer | undefined>
-  }
-
-  /** Like `forward`, from outside the key's home. */
-  forwardHome(
-    leader: PeerLink,
-    params: SerialParams,
-    luggage: Luggage,
-    deadlineMs: number,
-  ): Promise<HomeAnswer<SerialAnswer> | undefined> {
-    const bytes = givenBytesOf(params.command)
-    return this.askUntilSilent(leader, params, deadlineMs, (each, givenMs) => {
-      const call = { ...luggage, method: 'serial', params: each } as const
-      return this.home!.send(leader, call, bytes, this.parts.time.nowMs + givenMs)
-    }) as Promise<HomeAnswer<SerialAnswer> | undefined>
-  }
-
-  private async askUntilSilent(
-    leader: PeerLink,
-    params: SerialParams,
-    deadlineMs: number,
-    send: (params: SerialParams, givenMs: number) => Promise<unknown>,
-  ): Promise<unknown> {
-    const { time } = this.parts
-    this.passedOn += 1
-    try {
-      for (let { isRepeat = false } = params; ; isRepeat = true) {
-        const beganMs = time.refresh()
-        const leftMs = deadlineMs - beganMs
-        const givenMs = Math.max(1, leftMs / 2)
-        const answer = await this.ask(leader, () => send({ ...params, isRepeat }, givenMs), givenMs)
-        if (!(answer instanceof CassioError)) return answer
-        const isResponsive = leader.open && leader.link!.lastReceivedMs > beganMs
-        if (!isResponsive || !LOST.has(answer.code)) return undefined
-        if (leftMs < ASKED_MS_MIN) {
-          throw new CassioError('CASSIO_TIMEOUT', answer.message, { applied: 'unknown' })
-        }
-      }
-    } finally {
-      this.passedOn -= 1
-    }
-  }
-
-  /**
-   * @returns an error if there is no result in time, and will be none.
-   * @throws CassioError if the operation itself has failed.
-   */
-  private async ask(
-    leader: PeerLink,
-    send: () => Promise<unknown>,
-    givenMs: number,
-  ): Promise<unknown> {
-    const { time, ports } = this.parts
-    const endMs = time.nowMs + givenMs + GRACE_MS
-    try {
-      return await send()
-    } catch (error) {
-      const { code, isFinal } = error as CassioError
-      // If the link has rested, only its handshake has shown the leader's clock.
-      const isClockFault = code === 'CASSIO_STAMP_AHEAD' && !this.hasRightClock(leader)
-      if (code === 'CASSIO_UNAVAILABLE' || isClockFault) return error as CassioError
-      if (isFinal || !LOST.has(code)) throw error
-      const leftMs = Math.max(0, endMs - time.refresh())
-      await sleep(ports.timers, leftMs)
-      return error as CassioError
-    }
-  }
-
   /** Notes that other nodes have changed a key at the same time. */
   noteContended(key: Buffer): void {
     this.contended.note(keyHash(key, 0, key.length), this.parts.time.nowMs)
@@ -692,36 +583,6 @@ export class SerialService {
   isContended(key: Buffer): boolean {
     const { nowMs } = this.parts.time
     return this.contended.hasAny(nowMs) && this.contended.has(keyHash(key, 0, key.length), nowMs)
-  }
-
-  /**
-   * Returns the node that carries out changes of contended keys for all nodes. Undefined if it is
-   * this one. It lies in the home of the lowest key.
-   */
-  meetingNodeFor(place: Place): PeerLink | undefined {
-    const view = this.viewForForwarding
-    if (view === undefined) return undefined
-    const scheme = this.home?.schemeOf(place)
-    const first = view.peers.findIndex(
-      (peer, seat) =>
-        isHomeIn(scheme, view.datacenterOf(seat)) &&
-        (seat === view.ownIndex ||
-          (view.isLive(seat) && peer?.isSerial === true && this.hasRightClock(peer))),
-    )
-    return first < 0 || first === view.ownIndex ? undefined : view.peers[first]
-  }
-
-  /**
-   * Undefined while this node's clock is wrong. It then forwards no operation, so its coordinator
-   * refuses them all, and knows what to say about their earlier attempts.
-   */
-  private get viewForForwarding(): ClusterView | undefined {
-    return this.parts.stamper.servingRefusal === undefined ? this.view : undefined
-  }
-
-  /** A node whose clock is wrong carries out no operations, not even for other nodes. */
-  private hasRightClock(peer: PeerLink | undefined): boolean {
-    return peer === undefined || !this.parts.stamper.hasWrongClock(peer.name)
   }
 
   /** Whether a key's keyspace is gone for good. A keyspace of a later map is not. */

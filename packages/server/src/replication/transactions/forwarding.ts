@@ -1,9 +1,7 @@
 import { invariant } from '@cassiopeia/protocol'
+import { NotForwarded } from '../paxos/forwarder'
 import type { Batch, TransactionBatches } from './transaction-batches'
 import type { Job } from './transaction-job'
-
-/** The other node cannot carry out the transaction, and has not done so. */
-export class NotForwarded extends Error {}
 
 /**
  * Forwards as many transactions of a batch as possible to the node that carries out contended

@@ -1,4 +1,4 @@
-import { NotForwarded } from '../../replication/transactions/forwarding'
+import { NotForwarded } from '../../replication/paxos/forwarder'
 
 export interface AwayTransaction<Reply> {
   /** See `TransactionOptions`. */

@@ -7,6 +7,7 @@ import {
   DEFAULT_EXPIRY,
   EXPIRY_MS_MAX,
   type GivenValue,
+  givenBytesOf,
   isKeyspaceKey,
   MALFORMED_COMMAND,
   type SerialAnswer,
@@ -17,6 +18,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { SerialWrites } from '../../replication/coordinator/plain-operations'
+import type { ForwardedCall } from '../../replication/paxos/forwarder'
 import type { Effect, KeyState, Task } from '../../replication/paxos/operations/advance'
 import { found, type KeyCommand, perform } from '../../replication/paxos/operations/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
@@ -74,17 +76,17 @@ export async function answerSerial(
     const client = { level: levelIn(params), deadlineMs: options.deadlineMs }
     return runFromOutside(serial, params, client, (each) => carryOut(serial, each, options))
   }
-  const leader = options.isFirst && command.do !== 'get' ? serial.leaderOf(key) : undefined
-  if (leader === undefined) return carryOut(serial, params, options)
-  let answer: SerialAnswer | undefined
-  try {
-    answer = await serial.forward(leader, params, options.deadlineMs)
-  } catch (error) {
-    if ((error as CassioError).message !== MALFORMED_COMMAND) throw error
-    // That node runs an earlier release, and has done nothing.
-    return carryOut(serial, params, options)
-  }
-  return answer ?? carryOut(serial, { ...params, isRepeat: true }, options)
+  if (!options.isFirst || command.do === 'get') return carryOut(serial, params, options)
+  return serial.forwarder.runNamed(forwardedCall(params, options.deadlineMs), (isRepeat) =>
+    carryOut(serial, isRepeat ? { ...params, isRepeat } : params, options),
+  )
+}
+
+function forwardedCall(params: SerialParams, deadlineMs: number): ForwardedCall {
+  const { key, command } = params
+  const visit = { keys: [key], deadlineMs }
+  const isRead = command.do === 'get' || command.do === 'check'
+  return { method: 'serial', params, visit, bytes: givenBytesOf(command), isRead }
 }
 
 /**
@@ -98,14 +100,16 @@ export function runFromOutside(
   runHere: (params: SerialParams) => Promise<SerialAnswer>,
 ): Promise<SerialAnswer> {
   const home = serial.home!
-  const { key, isRepeat } = params
+  const repeat = { ...params, isRepeat: true }
   let next = params
-  return home.visit({ ...client, keys: [key], isRepeat }, async (luggage) => {
-    const leader = serial.leaderOf(key)
-    const answer = leader && (await serial.forwardHome(leader, next, luggage, client.deadlineMs))
-    if (leader !== undefined) next = { ...params, isRepeat: true }
-    const visit = { ...client, isRepeat: next.isRepeat }
-    return answer ?? home.carryOut(luggage, visit, () => runHere(next))
+  return home.visit({ ...client, keys: [params.key], isRepeat: params.isRepeat }, (luggage) => {
+    const sent = next
+    next = repeat
+    const call = { ...forwardedCall(sent, client.deadlineMs), luggage }
+    return serial.forwarder.runNamed(call, (isRepeat) => {
+      const each = isRepeat ? repeat : sent
+      return home.carryOut(luggage, { ...client, isRepeat: each.isRepeat }, () => runHere(each))
+    })
   })
 }
 

@@ -251,7 +251,7 @@ export class SharedSweep {
   private readonly shares = new Map<PeerLink, Waiting[]>()
 
   constructor(
-    private readonly serial: Pick<SerialService, 'leaderOf'>,
+    private readonly serial: Pick<SerialService, 'forwarder'>,
     private readonly calls: Pick<PeerCalls, 'call'>,
   ) {}
 
@@ -259,7 +259,7 @@ export class SharedSweep {
    * Asks a replica of the key to apply `FenceRules.end`. @returns false if the caller must do that.
    */
   async delegate(key: Buffer, fence: Moment): Promise<boolean> {
-    const peer = this.serial.leaderOf(key)
+    const peer = this.serial.forwarder.leaderOf(key)
     if (peer === undefined) return false
     return new Promise((resolve) => {
       const share = this.shares.get(peer) ?? []

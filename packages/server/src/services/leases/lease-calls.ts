@@ -42,7 +42,7 @@ import {
   parseWriteParams,
   userOf,
 } from './lease-checks'
-import { type HomeCall, isAtHome, type LeaseForwarder } from './lease-forwarder'
+import { type HomeCall, isAtHome, runAtHome } from './lease-forwarder'
 import type { LeaseLimit } from './lease-limit'
 import {
   heldSession,
@@ -68,7 +68,6 @@ const RETURNED_KEYS_MAX = 1_000
 /** The parts that the calls of all keyspaces share. */
 export interface SharedParts {
   readonly sweeper: KeySweeper
-  readonly forwarder: LeaseForwarder
   readonly heartbeats: HeartbeatGroups
   /** Bounds the keys that all calls write at a time. */
   readonly writes: ConcurrencyLimit
@@ -104,8 +103,9 @@ export class LeaseCalls {
     const untilMs = this.limited(method, deadlineMs)
     if (method === 'lease-beat') return this.heartbeat(parseSessionParams(params), untilMs, user)
     const recordKey = store.recordKey(name)
+    const atRecord = { keys: [recordKey], deadlineMs: untilMs }
     const inHome = () =>
-      this.shared.forwarder.run(recordKey, { method, params, user }, untilMs, (call) =>
+      runAtHome(store.serial.forwarder, atRecord, { method, params, user }, (call) =>
         this.carryOut(call, untilMs),
       )
     if (method === 'lease-take') return inHome()

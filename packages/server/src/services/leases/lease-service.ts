@@ -9,7 +9,7 @@ import type { LeaseCounts } from '../reports/metric'
 import { KeySweeper, SharedSweep, SWEEP_PEERS, type SweepPeer } from './key-sweeper'
 import { HeartbeatGroups, LeaseCalls, type SharedParts } from './lease-calls'
 import { parseKeyspaceId } from './lease-checks'
-import { isAtHome, LeaseForwarder, parseForwarded } from './lease-forwarder'
+import { isAtHome, parseForwarded } from './lease-forwarder'
 import { LeaseKeeper } from './lease-keeper'
 import { LeaseLimit } from './lease-limit'
 import { IN_USE_KEY } from './lease-record'
@@ -31,7 +31,7 @@ interface KeyspaceLeases {
  * Leases on one node. It is loaded when it is first needed (`lease-loader.ts`).
  *
  * - `LeaseCalls` serves clients, and checks their permissions (`lease-checks.ts`);
- * - `LeaseForwarder` sends their calls to the keyspace's home;
+ * - `runAtHome` sends their calls to the keyspace's home;
  * - `LeaseKeeper` ends the leases of silent holders, by the rules of `LeaseExpiry`;
  * - `KeySweeper` deletes the keys of leases that are over, by `FenceRules`, in `KeyWaves` and
  *   with the help of other nodes (`SharedSweep`);
@@ -58,7 +58,6 @@ export class LeaseService {
     const store = new LeaseStore(node, serial, 0)
     this.shared = {
       sweeper: new KeySweeper(store, new SharedSweep(serial, peerCalls), timers),
-      forwarder: new LeaseForwarder(node, peerCalls),
       heartbeats: new HeartbeatGroups(timers),
       writes: new ConcurrencyLimit(WRITES_AT_A_TIME),
       counts: { taken: 0, released: 0 },

@@ -87,8 +87,9 @@ describe('refusals: above a quota', () => {
       const origin = (meetingNodeIn(cluster) + 1) % 3
       const ask = await aboveQuota(cluster, [], origin)
       const { serial } = partsOf(cluster, origin)
-      const meeting = serial.meetingNodeFor({ keys: [] })
-      Object.assign(serial, { isContended: () => true, meetingNodeFor: () => meeting })
+      const meeting = serial.forwarder.meetingNodeFor({ keys: [] })
+      serial.isContended = () => true
+      serial.forwarder.meetingNodeFor = () => meeting
       const { call } = PeerCalls.prototype
       let passed = 0
       jest.spyOn(PeerCalls.prototype, 'call').mockImplementation(function (

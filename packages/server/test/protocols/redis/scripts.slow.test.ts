@@ -1,4 +1,4 @@
-import { OtherNodes } from '../../../src/protocols/redis/other-nodes'
+import { Forwarder } from '../../../src/replication/paxos/forwarder'
 import { withCluster } from '../../node/support'
 import { partsOf } from '../../replication/transactions/internals'
 import { encodeRequest, errorText, expectAnswers, RespClient } from './resp-client'
@@ -183,7 +183,7 @@ describe('resp: scripts', () => {
   ])(
     'resp: a pipeline of scripts that look at all keys: each sees what those before it did: %s',
     async (_, nodes, isPassedOn) => {
-      const asked = jest.spyOn(OtherNodes.prototype, 'askMeetingNode')
+      const asked = jest.spyOn(Forwarder.prototype, 'runOnce')
       await withCluster({ nodes, seed: 7 }, async (cluster) => {
         const client = await RespClient.dial(cluster, nodes - 1)
         if (isPassedOn) partsOf(cluster, nodes - 1).serial.isContended = () => true

@@ -1,5 +1,5 @@
 import {
-  type CassioError,
+  CassioError,
   CELL_STAMP_AT,
   cellBytes,
   NEVER,
@@ -113,6 +113,20 @@ describe('an atomic operation that a plain write overtakes', () => {
     )
     expect([error.code, error.applied]).toEqual(['CASSIO_TIMEOUT', 'unknown'])
   })
+})
+
+test('a round that stopping replicas refuse: it is repeated, as after lost connections', async () => {
+  let prepares = 0
+  const stopping = new CassioError('CASSIO_CLOSED', 'the node is stopping')
+  const coordinator = coordinatorWith(() => ({
+    prepare: async () => {
+      prepares += 1
+      return prepares <= 3 ? Promise.reject(stopping) : { fenceMs: 0 }
+    },
+    accept: async () => ({}),
+    look: async () => ({}),
+  }))
+  expect(await coordinator.run(KEY, 0, { ...append, results: new Map() }, 5_000)).toBe(' word')
 })
 
 test('promised ballot: a full record, and one operation of another node: the outcome is known', async () => {

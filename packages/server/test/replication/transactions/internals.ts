@@ -10,7 +10,7 @@ export function partsOf(cluster: { node(index: number): unknown }, node: number)
 /** Returns the node to which the others forward the changes of contended keys of keyspace 0. */
 export function meetingNodeIn(cluster: SimulatedCluster): number {
   return cluster.contactPoints.findIndex(
-    (_, node) => partsOf(cluster, node).serial.meetingNodeFor({ keys: [] }) === undefined,
+    (_, node) => partsOf(cluster, node).serial.forwarder.meetingNodeFor({ keys: [] }) === undefined,
   )
 }
 

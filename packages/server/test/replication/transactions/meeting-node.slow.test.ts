@@ -1,4 +1,4 @@
-import { OtherNodes } from '../../../src/protocols/redis/other-nodes'
+import { Forwarder } from '../../../src/replication/paxos/forwarder'
 import { connectClient, withCluster } from '../../node/support'
 import type { Answer } from '../../protocols/redis/reply-parser'
 import { errorText, RespClient } from '../../protocols/redis/resp-client'
@@ -8,7 +8,7 @@ const COUNT_BOTH = `for i = 1, 2 do redis.call('INCR', KEYS[i]) end return redis
 afterEach(() => jest.restoreAllMocks())
 
 test('clients of three nodes change the same keys: one node runs all, and each change counts', async () => {
-  const asked = jest.spyOn(OtherNodes.prototype, 'askMeetingNode')
+  const asked = jest.spyOn(Forwarder.prototype, 'runOnce')
   await withCluster({ nodes: 3, seed: 5 }, async (cluster) => {
     const clients = await Promise.all(
       Array.from({ length: 9 }, (_, i) => RespClient.dial(cluster, i % 3)),

@@ -1,4 +1,5 @@
 import {
+  backoffMs,
   type Clock,
   isDiskFull,
   type Logger,
@@ -178,7 +179,7 @@ export class Flusher {
         // The log may be unreadable where it has large values. Memory has them too, so flush them
         // from there.
         memtables[0]!.locations.clear()
-        await sleep(timers, RETRY_MS * 2 ** attempts)
+        await sleep(timers, backoffMs(attempts, RETRY_MS, Number.POSITIVE_INFINITY))
       }
     }
   }

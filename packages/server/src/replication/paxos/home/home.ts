@@ -1,12 +1,12 @@
 import { forEachLimited, sleep, type Timers } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
+  asUnknown,
   CassioError,
   CELL_STAMP_AT,
   type ConsistencyCode,
   ConsistencyLevel,
   cellKey,
-  errorToWire,
   isHomeIn,
   KeySet,
   keyspaceNumber,
@@ -81,8 +81,10 @@ interface Rounds {
     key: Buffer,
     deadlineMs: number,
   ): Promise<{ readonly cell: Buffer | undefined } | undefined>
-  leaderOf(key: Buffer): PeerLink | undefined
-  meetingNodeFor(place: Place): PeerLink | undefined
+  readonly forwarder: {
+    leaderOf(key: Buffer): PeerLink | undefined
+    meetingNodeFor(place: Place): PeerLink | undefined
+  }
   newToken(): StampText
 }
 
@@ -156,7 +158,7 @@ export class Home {
     const acceptorAt = (view: ClusterView, seat: number) => sender.acceptorAt(view, seat)
     this.turns = new Turns({
       isWide: (key) => this.isWide(key),
-      giverFor: (keys) => parts.serial.meetingNodeFor({ keys }),
+      giverFor: (keys) => parts.serial.forwarder.meetingNodeFor({ keys }),
       isLive: (nodeId) => view().isLive(view().seatOf(nodeId)),
       newId: () => parts.serial.newToken(),
       tripMs: () => this.trips.longestMs(view()),
@@ -228,7 +230,7 @@ export class Home {
     if (keys.length === 0) return undefined
     const lowest = lowestOf(keys)
     const isFar = this.isWide(lowest) || this.areAllAway({ keys })
-    return isFar ? this.parts.serial.leaderOf(lowest) : undefined
+    return isFar ? this.parts.serial.forwarder.leaderOf(lowest) : undefined
   }
 
   /** Whether this node takes part in the rounds of a partition. */
@@ -455,7 +457,7 @@ export class Home {
     if (this.closed || this.rescuing.has(name) || this.rescuing.size >= RESCUES_MAX) return
     this.rescuing.add(name)
     const deadlineMs = time.refresh() + RESCUE_MS
-    const leader = serial.leaderOf(key)
+    const leader = serial.forwarder.leaderOf(key)
     const taken = leader
       ? this.ask(leader, onlyPlain(plain), deadlineMs)
       : this.applyPlain(plain, deadlineMs)
@@ -519,5 +521,5 @@ function fitting(cells: readonly Buffer[], bytesMax: number): [Buffer[], Buffer[
 }
 
 function inDoubt(error: CassioError): never {
-  throw new CassioError(error.code, error.message, { ...errorToWire(error), applied: 'unknown' })
+  throw asUnknown(error)
 }

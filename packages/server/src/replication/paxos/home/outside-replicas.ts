@@ -6,6 +6,7 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   cellKey,
+  isOfKind,
   isSerial,
   type NodeCause,
   precedenceOf,
@@ -23,8 +24,6 @@ import { outsideQuorumOf, quorumAmong } from './home-replicas'
 /** The pause between two attempts begins at the first value, and doubles up to the second. */
 const REST_MS_MIN = 2
 const REST_MS_MAX = 64
-/** Errors of replicas that another attempt may not meet. */
-const TRANSIENT: ReadonlySet<string> = new Set(['CASSIO_STALE_MAP', 'CASSIO_OVERLOADED'])
 
 export interface OutsideReplicasParts {
   readonly view: () => ClusterView
@@ -129,8 +128,9 @@ export class OutsideReplicas {
       )
       if (verdict?.isReached === true) return undefined
       const causes = verdict?.causes ?? []
-      const isTransient = causes.some(({ code }) => TRANSIENT.has(code))
-      if (!isTransient || leftMs() === 0 || this.parts.isClosed()) return causes
+      // A replica that is down would keep the client waiting until its deadline.
+      const isBusy = causes.some(({ code }) => isOfKind(code, 'busy'))
+      if (!isBusy || leftMs() === 0 || this.parts.isClosed()) return causes
       await sleep(timers, Math.min(leftMs(), backoffMs(attempts, REST_MS_MIN, REST_MS_MAX)))
     }
   }

@@ -4,13 +4,13 @@ import {
   copyOf,
   invariant,
   isLocked,
+  isMomentary,
   type KeyLock,
   KeyMap,
   KeySet,
   keyHash,
   type Moment,
   momentOf,
-  type NodeCause,
   STAMP_BYTES,
   serialStateOf,
   stampMs,
@@ -404,11 +404,7 @@ export class SerialCoordinator {
    * Throws if a repeated round would be refused again, because no other node's round was the cause.
    */
   private giveUpIfHopeless({ above, causes }: RoundResult & { state: 'refused' }): void {
-    const isTransient = ({ code }: NodeCause) =>
-      ['CASSIO_STALE_MAP', 'CASSIO_OVERLOADED', 'CASSIO_TIMEOUT', 'CASSIO_CONNECTION'].includes(
-        code,
-      )
-    if (above.length > 0 || causes.some(isTransient)) return
+    if (above.length > 0 || causes.some(({ code }) => isMomentary(code))) return
     const [cause] = causes
     const code = causes.every((each) => each.code === cause?.code) ? cause?.code : undefined
     throw new CassioError(code ?? 'CASSIO_FAILED', cause?.message ?? 'replicas refused', { causes })

@@ -1,5 +1,5 @@
 import { FILE_KEY_PREFIX, type TokenAnswer } from '@cassiopeia/protocol'
-import { OtherNodes } from '../../../../src/protocols/redis/other-nodes'
+import { Forwarder } from '../../../../src/replication/paxos/forwarder'
 import { partsOf } from '../../../replication/transactions/internals'
 import { createKeyspaces } from '../../keyspace-support'
 import { encodeRequest } from '../resp-client'
@@ -121,7 +121,7 @@ describe('resp permissions: keys that a request does not name plainly', () => {
     }))
 
   test('resp: scripts of two users, run together or by another node: each has its own login', async () => {
-    const asked = jest.spyOn(OtherNodes.prototype, 'askMeetingNode')
+    const asked = jest.spyOn(Forwarder.prototype, 'runOnce')
     await withRedisUsers(
       async ({ cluster, root, user }) => {
         await root.expect(['MSET a:1 A b:1 B', 'OK'])

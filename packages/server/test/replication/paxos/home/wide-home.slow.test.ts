@@ -1,6 +1,6 @@
 import { ValueKind } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../../test/seed'
-import { OtherNodes } from '../../../../src/protocols/redis/other-nodes'
+import { Forwarder } from '../../../../src/replication/paxos/forwarder'
 import type { KeyState } from '../../../../src/replication/paxos/operations/advance'
 import { KeyLocks } from '../../../../src/replication/transactions/key-locks'
 import type { RespClient } from '../../../protocols/redis/resp-client'
@@ -65,7 +65,7 @@ test('wide home: the leader declines a transaction on a contended key: it is not
   const plan = { ...WIDE, seed: 1, tuning: { 'redis.passed-answer-bytes': 64 } }
   await withScene(async (scene, cluster) => {
     const value = 'long'.repeat(100)
-    const asked = jest.spyOn(OtherNodes.prototype, 'askMeetingNode')
+    const asked = jest.spyOn(Forwarder.prototype, 'runOnce')
     const counts: number[] = []
     for (const name of NAMES) {
       const client = await scene.dial(name)

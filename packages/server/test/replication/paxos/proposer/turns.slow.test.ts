@@ -36,7 +36,8 @@ function noteContended(cluster: SimulatedCluster): void {
 }
 
 function giverIn(cluster: SimulatedCluster): number {
-  const giverFor = (node: number) => partsOf(cluster, node).serial.meetingNodeFor({ keys: KEYS })
+  const giverFor = (node: number) =>
+    partsOf(cluster, node).serial.forwarder.meetingNodeFor({ keys: KEYS })
   return NODES.find((node) => giverFor(node) === undefined)!
 }
 

@@ -18,7 +18,7 @@ import {
   syntaxError,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { NotForwarded } from '../../../../replication/transactions/forwarding'
+import { NotForwarded } from '../../../../replication/paxos/forwarder'
 import {
   despiteQuota,
   type FoundValue,

@@ -1,19 +1,3 @@
-import type { Timers } from '@cassiopeia/env'
-
-/** Resolves after `ms` milliseconds, or as soon as `signal` fires. */
-export function pause(timers: Timers, ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal?.aborted) return resolve()
-    const end = (): void => {
-      timer.cancel()
-      signal?.removeEventListener('abort', end)
-      resolve()
-    }
-    const timer = timers.after(Math.max(0, ms), end)
-    signal?.addEventListener('abort', end)
-  })
-}
-
 /** Runs `work` with a signal that fires when one of `signals` does. */
 export async function withAny<Result>(
   signals: readonly (AbortSignal | undefined)[],

@@ -1,0 +1,285 @@
+import { type Ports, sleep } from '@cassiopeia/env'
+import {
+  asUnknown,
+  CassioError,
+  errorOfRepeat,
+  isHomeIn,
+  isUnanswered,
+  MALFORMED_COMMAND,
+  mayHaveApplied,
+} from '@cassiopeia/protocol'
+import type { Stamper } from '../../base/clock/stamper'
+import { usesShortcut } from '../../base/common/shortcuts'
+import { runsForwardedCommands } from '../../base/transport/compat/releases'
+import type { LoopTime } from '../../base/transport/loop-time'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { PeerLink } from '../../base/transport/peer-link'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { Home, Place, Visit } from './home/home'
+import { changedIn, type ForwardedMethod, type Luggage } from './home/home-call'
+
+/** A client's call that another node may carry out. */
+export interface ForwardedCall {
+  readonly method: ForwardedMethod | 'lease-at-home'
+  readonly params: object
+  readonly visit: Visit<unknown>
+  /** Roughly the size of the values in `params`. */
+  readonly bytes: number
+  /** Set if an atomic call leaves for the home: see `Home.visit`. */
+  readonly luggage?: Luggage
+  readonly isRead?: boolean
+}
+
+/** What has become of a forwarded call. */
+export type Outcome =
+  | { readonly is: 'done'; readonly answer: unknown }
+  | {
+      readonly is: 'not-done' | 'unknown'
+      readonly error: CassioError
+      /** Whether this node may run the call now, and may succeed where the other has failed. */
+      readonly mayRunHere: boolean
+    }
+
+/** The other node cannot carry out the transaction, and has not done so. */
+export class NotForwarded extends Error {}
+
+export interface ForwarderParts {
+  readonly view: () => ClusterView | undefined
+  readonly home: () => Home | undefined
+  readonly partitionOf: (key: Buffer) => number
+  readonly hasLeaders: boolean
+  readonly stamper: Pick<Stamper, 'servingRefusal' | 'hasWrongClock'>
+  readonly calls: Pick<PeerCalls, 'call'>
+  readonly time: Pick<LoopTime, 'nowMs' | 'refresh'>
+  readonly ports: Pick<Ports, 'timers' | 'random' | 'tuning'>
+}
+
+/** How late another node's timers may run. */
+const GRACE_MS = 20
+/** With less time left, a leader is not asked again. */
+const ASKED_MS_MIN = 100
+/** Nodes of earlier releases report this as not applied, although the change is done by then. */
+const ANSWER_REFUSED = 'too many answers are waiting to be read'
+
+/**
+ * Lets another node carry out a client's call, so that the rounds of several nodes do not collide,
+ * and do not cross datacenters. Three rules hold once the outcome of an attempt is unknown:
+ *
+ * 1. Transactions and Redis commands have no name, so they are never run again.
+ * 2. Atomic calls and the calls of leases have a name, by which a repeat finds the earlier attempt.
+ *    The repeat waits until the other node's time is up: a late first attempt could not tell that
+ *    the key's record has forgotten the repeat.
+ * 3. If the repeat fails too, the outcome stays unknown.
+ */
+export class Forwarder {
+  /** The number of atomic calls that wait for their leader. */
+  inFlight = 0
+  private readonly passesOn: boolean
+
+  constructor(private readonly parts: ForwarderParts) {
+    this.passesOn = usesShortcut(parts.ports, 'transactions.pass-on')
+  }
+
+  /**
+   * Chooses the node for a call, and asks that node. The promise never rejects.
+   * @returns undefined if this node should carry the call out. Nothing was sent then.
+   */
+  forward(call: ForwardedCall): Promise<Outcome> | undefined {
+    const { method, params, visit, bytes, luggage } = call
+    if (method === 'lease-at-home') {
+      const replica = this.homeReplicaOf(visit.keys[0]!)
+      return replica && this.askNamed(replica, call, params)
+    }
+    if (method === 'serial') {
+      const leader = this.leaderOf(visit.keys[0]!)
+      // `Home.send` has its own limit.
+      const fits = luggage !== undefined || bytes === 0 || leader?.hasBudgetFor(bytes) === true
+      return leader && fits ? this.askUntilSilent(leader, call) : undefined
+    }
+    const leader = this.parts.home()?.leaderFor(visit.keys)
+    const node = this.passesOn ? (leader ?? this.meetingNodeFor(visit)) : undefined
+    if (node === undefined || !runsForwardedCommands(node)) return undefined
+    if (!node.hasBudgetFor(bytes) || this.leftMs(call) < 1) return undefined
+    return this.askOnce(node, call, leader !== undefined)
+  }
+
+  /**
+   * Runs a call that has a name: on another node if possible, and otherwise on this node.
+   * @param runHere Gets whether the other node may have carried the call out.
+   */
+  runNamed<Answer>(
+    call: ForwardedCall,
+    runHere: (isRepeat: boolean) => Promise<Answer>,
+  ): Promise<Answer> {
+    const forwarded = this.forward(call)?.then((outcome) => {
+      if (outcome.is === 'done') return outcome.answer as Answer
+      const { error } = outcome
+      // The other node runs an earlier release, which lacks the command.
+      if (outcome.is === 'not-done' && error.message === MALFORMED_COMMAND) return runHere(false)
+      if (!outcome.mayRunHere) throw error
+      return runHere(true).catch((again) => {
+        throw call.isRead === true ? again : errorOfRepeat(again)
+      })
+    })
+    return forwarded ?? runHere(false)
+  }
+
+  /**
+   * Forwards a transaction or Redis commands.
+   * @returns undefined as `forward` does. The promise rejects with `NotForwarded` if nothing was
+   *   changed, and otherwise with an unknown outcome.
+   */
+  runOnce(call: ForwardedCall): Promise<unknown> | undefined {
+    return this.forward(call)?.then((outcome) => {
+      if (outcome.is === 'done') return outcome.answer
+      throw outcome.is === 'not-done' ? new NotForwarded() : outcome.error
+    })
+  }
+
+  /**
+   * Returns the other node that should coordinate operations on a key. Usually all nodes choose the
+   * same one, so that no rounds conflict.
+   * @returns undefined if it is this node.
+   */
+  leaderOf(key: Buffer): PeerLink | undefined {
+    const { view } = this
+    if (view === undefined || !this.parts.hasLeaders) return undefined
+    const { holders, scheme } = view.rowOf(this.parts.partitionOf(key))
+    const serves = (seat: number) =>
+      isHomeIn(scheme, view.datacenterOf(seat)) &&
+      view.isLive(seat) &&
+      this.hasRightClock(view.peers[seat])
+    const leader = view.peers[holders.find(serves) ?? view.ownIndex]
+    return leader?.isUsable === true && leader.isSerial === true ? leader : undefined
+  }
+
+  /**
+   * Returns the node that carries out changes of contended keys for all nodes. Undefined if it is
+   * this one. It lies in the home of the lowest key.
+   */
+  meetingNodeFor(place: Place): PeerLink | undefined {
+    const { view } = this
+    if (view === undefined) return undefined
+    const scheme = this.parts.home()?.schemeOf(place)
+    const first = view.peers.findIndex(
+      (peer, seat) =>
+        isHomeIn(scheme, view.datacenterOf(seat)) &&
+        (seat === view.ownIndex ||
+          (view.isLive(seat) && peer?.isSerial === true && this.hasRightClock(peer))),
+    )
+    return first < 0 || first === view.ownIndex ? undefined : view.peers[first]
+  }
+
+  /** Returns any live replica in a key's home. Undefined if this node is in the home itself. */
+  private homeReplicaOf(key: Buffer): PeerLink | undefined {
+    const { view } = this
+    if (view?.hasDatacenters !== true) return undefined
+    const { holders, scheme } = view.rowOf(this.parts.partitionOf(key))
+    if (isHomeIn(scheme, view.ownDatacenter)) return undefined
+    const live = holders.filter(
+      (seat) => isHomeIn(scheme, view.datacenterOf(seat)) && view.isLive(seat),
+    )
+    const seat = live[Math.floor(this.parts.ports.random.unit() * live.length)]
+    return seat === undefined ? undefined : view.peers[seat]
+  }
+
+  /**
+   * Asks a leader again as long as it is responsive: rounds of this node would conflict with the
+   * leader's and delay both.
+   */
+  private async askUntilSilent(leader: PeerLink, call: ForwardedCall): Promise<Outcome> {
+    this.inFlight += 1
+    try {
+      let { isRepeat = false } = call.params as { readonly isRepeat?: boolean }
+      for (let mayBeDone = false; ; mayBeDone = call.isRead !== true) {
+        const beganMs = this.parts.time.refresh()
+        const outcome = await this.askNamed(leader, call, { ...call.params, isRepeat })
+        if (outcome.is === 'done') return outcome
+        const isResponsive = leader.open && leader.link!.lastReceivedMs > beganMs
+        if (!isResponsive || !outcome.mayRunHere || !isUnanswered(outcome.error.code)) {
+          const error = mayBeDone ? errorOfRepeat(outcome.error) : outcome.error
+          return error.applied === 'unknown' ? { ...outcome, is: 'unknown', error } : outcome
+        }
+        if (call.visit.deadlineMs - beganMs < ASKED_MS_MIN) {
+          const { message, applied } = outcome.error
+          const error = new CassioError('CASSIO_TIMEOUT', message, { applied })
+          return { ...outcome, error, mayRunHere: false }
+        }
+        isRepeat = true
+      }
+    } finally {
+      this.inFlight -= 1
+    }
+  }
+
+  /** Gives a node half of the remaining time, so that the other half is left for a repeat. */
+  private async askNamed(node: PeerLink, call: ForwardedCall, params: object): Promise<Outcome> {
+    const { calls, time, ports } = this.parts
+    const { method, luggage, bytes } = call
+    const givenMs = Math.max(1, (call.visit.deadlineMs - time.nowMs) / 2)
+    const endMs = time.nowMs + givenMs
+    try {
+      const answer = await (luggage === undefined
+        ? calls.call(node, method, params, givenMs)
+        : this.parts.home()!.send(node, { ...luggage, method: 'serial', params }, bytes, endMs))
+      return { is: 'done', answer }
+    } catch (thrown) {
+      const error = thrown as CassioError
+      const isLost = isUnanswered(error.code) && !error.isFinal
+      if (isLost) await sleep(ports.timers, Math.max(0, endMs + GRACE_MS - time.refresh()))
+      // The code may also concern the name of an atomic call. If the link has rested, only its
+      // handshake has shown the node's clock.
+      const hasWrongClock =
+        error.code === 'CASSIO_STAMP_AHEAD' && (method !== 'serial' || !this.hasRightClock(node))
+      const mayRunHere = isLost || hasWrongClock || error.code === 'CASSIO_UNAVAILABLE'
+      return call.isRead !== true && mayHaveApplied(error)
+        ? { is: 'unknown', error: asUnknown(error), mayRunHere }
+        : { is: 'not-done', error, mayRunHere }
+    }
+  }
+
+  /** Gives a node all of the remaining time, because the call cannot be repeated. */
+  private async askOnce(node: PeerLink, call: ForwardedCall, isLeader: boolean): Promise<Outcome> {
+    const { params, visit, bytes } = call
+    const method = call.method as ForwardedMethod
+    const home = this.parts.home()
+    const send = () => this.parts.calls.call(node, method, params, Math.max(1, this.leftMs(call)))
+    try {
+      // Even if all known keys are at home, a script may change others that are not.
+      const answer = await (home !== undefined && (isLeader || home.isAnyAway(visit))
+        ? home.visit(visit, (luggage) =>
+            home.send(node, { ...luggage, method, params }, bytes, visit.deadlineMs),
+          )
+        : (home?.run({ ...visit, changedBy: changedIn, mayRunElsewhere: true }, send) ?? send()))
+      return { is: 'done', answer }
+    } catch (thrown) {
+      const error = thrown as CassioError
+      if (!mayHaveApplied(error) && error.message !== ANSWER_REFUSED) {
+        return { is: 'not-done', error, mayRunHere: true }
+      }
+      // The other node may still begin the change until the deadline. The next command of the
+      // client's connection would overtake it.
+      if (method === 'resp' && error.code === 'CASSIO_CONNECTION') {
+        await sleep(this.parts.ports.timers, Math.max(0, this.leftMs(call)))
+      }
+      return { is: 'unknown', error: asUnknown(error), mayRunHere: false }
+    }
+  }
+
+  private leftMs({ visit }: ForwardedCall): number {
+    return visit.deadlineMs - this.parts.time.refresh()
+  }
+
+  /**
+   * Undefined while this node's clock is wrong. It then forwards no operation, so its coordinator
+   * refuses them all, and knows what to say about their earlier attempts.
+   */
+  private get view(): ClusterView | undefined {
+    return this.parts.stamper.servingRefusal === undefined ? this.parts.view() : undefined
+  }
+
+  /** A node whose clock is wrong carries out no operations, not even for other nodes. */
+  private hasRightClock(peer: PeerLink | undefined): boolean {
+    return peer === undefined || !this.parts.stamper.hasWrongClock(peer.name)
+  }
+}
