@@ -1,4 +1,5 @@
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
+import { IS_WINDOWS } from '../platform'
 
 export const STANDARD_ERROR = 2
 
@@ -100,6 +101,8 @@ export class UnreadOutput {
  */
 export function nonBlockingStandardError(): number | undefined {
   if (fstatSync(STANDARD_ERROR).isFile()) return undefined
+  // On Windows the path below would name a file on the current drive.
+  if (IS_WINDOWS) return process.stderr.fd
   try {
     // Opened again, so that the mode does not change for other processes that write there. This
     // works only on Linux, and not for sockets.
