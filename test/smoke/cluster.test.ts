@@ -91,6 +91,16 @@ test('smoke: a Redis client: strings, lists and scripts work', async () => {
   }
 })
 
+test('smoke: handles: change and read each type of collection', async () => {
+  const own = client.withPrefix('handles/')
+  const [hash, list] = [own.hashAt('hash'), own.listAt('list')]
+  const [set, board] = [own.setAt('set'), own.sortedSetAt('board')]
+  await Promise.all([hash.set('a', '1'), list.push(['a', 'b']), set.add('a')])
+  await Promise.all([1, 2, 3].map(() => board.increment('a', 2)))
+  const found = await Promise.all([hash.get('a'), list.shift(), set.has('a'), board.range(0, -1)])
+  expect([found, await list.range()]).toEqual([['1', 'a', true, [['a', 6]]], ['b']])
+})
+
 test('smoke: HTTP: serves keys, metrics and the console', async () => {
   const text = async (path: string) => (await fetch(url(path))).text()
   expect((await fetch(url('/v1/keys/http'), { method: 'PUT', body: 'hello' })).ok).toBe(true)
