@@ -1,9 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { CassioClient } from '@cassiopeia/client'
+import type { LockLine } from '@cassiopeia/protocol'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
 import type { Browser, Page } from 'playwright-core'
-import { CLIENT_DEADLINES, DEADLINE_MS } from '../integration/world'
+import { CLIENT_DEADLINES, DEADLINE_MS, until } from '../integration/world'
 import { deepTest, IS_DEEP } from '../tiers'
 import { describeWithChromium, startChromium } from './chromium'
 
@@ -202,6 +203,8 @@ describeWithChromium('console: data', () => {
     expect(await table('keys').innerText()).toContain('4 items')
     expect(await cellsIn('groups', MARKUP)).toEqual([MARKUP, '1', '3', '1', '1-3'])
     await expectAccessible()
+    await page.getByLabel('Newest first').check()
+    await table('items').getByRole('rowheader').first().getByText('1-4').waitFor()
     await change('Remove 1-4')
     await change('Add entry…', { 'Field 1': 'n', 'Value 1': 'five' })
     expect(await redis.xrange('events', '1-4', '+')).toEqual([[expect.any(String), ['n', 'five']]])
@@ -277,9 +280,19 @@ describeWithChromium('console: data', () => {
     await using _leader = await shop.coordination.lead('boss', MARKUP)
     await using _outside = await client.coordination.lock('outside')
     await using lease = await shop.lease(MARKUP)
+    await using _seat = await client.coordination.semaphore('ovens', 1)
+    const leave = new AbortController()
+    const waiter = client.coordination.semaphore('ovens', 1, { signal: leave.signal })
+    const hasWaiter = async () => (await client.get<LockLine>('ovens'))?.entries.length === 2
+    await until('a caller waits', hasWaiter)
     await lease.set('presence', { entries: ['no lock'] })
     await page.goto(`${origin}/#locks`)
     expect((await cellsIn('locks', 'outside'))[1]).toBe('exclusive')
+    const id = expect.stringMatching(/^\w{8}$/)
+    const ovens = await cellsIn('locks', 'ovens')
+    expect(ovens.slice(1, 5)).toEqual(['semaphore, 1 seat', id, id, '30 s'])
+    leave.abort()
+    await expect(waiter).rejects.toBeDefined()
     await page.getByLabel('Keyspace').selectOption('shop')
     expect((await cellsIn('locks', 'boss'))[2]).toContain(MARKUP)
     expect(await namesIn('locks')).toEqual(['boss'])

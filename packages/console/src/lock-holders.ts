@@ -3,10 +3,8 @@ import { formatCount, plural } from './format'
 
 /** Divides the line of a lock into its holders and the callers that wait. Pure. */
 export interface LockHolders {
-  /**
-   * A line does not store how many seats a semaphore has, or whether it is a barrier's. So all
-   * shared entries at its front count as holders.
-   */
+  /** The kind of lock, for people; undefined if the line has no entries. */
+  readonly mode: string | undefined
   readonly holders: readonly LockLineEntry[]
   readonly waiting: readonly LockLineEntry[]
 }
@@ -17,9 +15,18 @@ export function describeLock(line: LockLine): string {
   return `${plural(holders.length, 'holder')}, ${formatCount(waiting.length)} waiting`
 }
 
-/** A line that the API could only send as raw bytes has no entries. */
-export function holdersOf({ entries = [] }: Partial<LockLine>): LockHolders {
+/**
+ * A line that the API could only send as raw bytes has no entries. A semaphore whose callers all
+ * have an SDK up to 0.4.0 looks like a shared lock.
+ */
+export function holdersOf({ entries = [], round }: Partial<LockLine>): LockHolders {
+  const split = (mode: string | undefined, count: number): LockHolders => {
+    return { mode, holders: entries.slice(0, count), waiting: entries.slice(count) }
+  }
+  const seats = entries.find((each) => typeof each.seats === 'number')?.seats
+  if (seats === 0 || round !== undefined) return split('barrier', 0)
+  if (seats !== undefined) return split(`semaphore, ${plural(seats, 'seat')}`, seats)
   const firstAlone = entries.findIndex(({ kind }) => kind === 'alone')
-  const count = firstAlone < 0 ? entries.length : Math.max(1, firstAlone)
-  return { holders: entries.slice(0, count), waiting: entries.slice(count) }
+  if (firstAlone === 0) return split('exclusive', 1)
+  return split(entries[0] && 'shared', firstAlone < 0 ? entries.length : firstAlone)
 }

@@ -26,6 +26,17 @@ describe('console: data', () => {
     expect([holders.length, [...holders, ...waiting]]).toEqual([count, entries])
   })
 
+  test.each([
+    ['semaphore, 2 seats', [2, 2, 2], undefined, 2],
+    ['semaphore, 1 seat', [undefined, 1], undefined, 1],
+    ['barrier', [0, 0], undefined, 0],
+    ['barrier', [undefined], 3, 0],
+  ])('locks: %s, with the seats %j: waiters are no holders', (mode, seats, round, count) => {
+    const entries = seats.map((each) => ({ kind: 'shared', seats: each }) as LockLineEntry)
+    const [holders, waiting] = [entries.slice(0, count), entries.slice(count)]
+    expect(holdersOf({ entries, ...(round && { round }) })).toEqual({ mode, holders, waiting })
+  })
+
   test('system prefixes: are left out only above them, and SQL only in its keyspace', () => {
     expect(systemPrefixesBelow('default', 's')).toEqual(['sql/', 'services/'])
     expect(systemPrefixesBelow('shop', 's')).toEqual(['services/'])

@@ -3,8 +3,15 @@ import { ttlOf } from '../call-options'
 import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
 import { Gate } from './gate'
-import { EMPTY, isAdmitted, isLine, isWithin, type LockLine, type LockLineEntry } from './line'
-import { type Held, type HoldOptions, LineMembership, type LinePorts, TTL_MS } from './membership'
+import { EMPTY, isAdmitted, isLine, isWithin, type LockLine } from './line'
+import {
+  type Held,
+  type HoldOptions,
+  LineMembership,
+  type LinePorts,
+  type OwnFields,
+  TTL_MS,
+} from './membership'
 import { checkOwnValue } from './shared-value'
 import { Signals } from './signals'
 import { Workers } from './workers'
@@ -81,7 +88,9 @@ export class Coordination {
   semaphore(key: Key, seats: number, options: HoldOptions = {}): Promise<Held> {
     if (!Number.isSafeInteger(seats) || seats < 1)
       throw new RangeError('seats must be a whole number of at least 1')
-    return this.hold(key, options, { kind: 'shared' }, (line, id) => isWithin(line, id, seats))
+    return this.hold(key, options, { kind: 'shared', seats }, (line, id) =>
+      isWithin(line, id, seats),
+    )
   }
 
   /**
@@ -196,7 +205,7 @@ export class Coordination {
   private async hold(
     key: Key,
     options: HoldOptions,
-    own: Pick<LockLineEntry, 'kind' | 'data'>,
+    own: OwnFields,
     isEntered: (line: LockLine, id: string) => boolean,
   ): Promise<Held> {
     const membership = new LineMembership(this.client, key, this.ports(), options)
@@ -227,7 +236,7 @@ async function waitAtBarrier(member: LineMembership, parties: number): Promise<v
   await member.enter(
     ({ round = 0 }) => {
       joinedRound = round
-      return { kind: 'shared' }
+      return { kind: 'shared', seats: 0 }
     },
     ({ round = 0, entries }, id) =>
       round !== joinedRound && !entries.some((each) => each.id === id),

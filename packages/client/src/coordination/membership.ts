@@ -58,10 +58,10 @@ export interface LinePorts extends WaitPorts {
   loginError(): CassioError | undefined
 }
 
-/** The kind and data of a new entry, or a function that derives them from the line. */
-type Own =
-  | Pick<LockLineEntry, 'kind' | 'data'>
-  | ((line: LockLine) => Pick<LockLineEntry, 'kind' | 'data'>)
+/** The fields of a new entry that its member chooses. */
+export type OwnFields = Pick<LockLineEntry, 'kind' | 'data' | 'seats'>
+/** Those fields, or a function that derives them from the line. */
+type Own = OwnFields | ((line: LockLine) => OwnFields)
 
 const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost', 'onProblem'])
 export const TTL_MS = { min: 1_000, standard: 30_000, max: 3_600_000 }
@@ -213,8 +213,8 @@ export class LineMembership implements Held {
   private async join(own: Own): Promise<void> {
     const { id, ttlMs, line } = this
     const beganMs = this.nowMs
-    const joining = ({ kind, data }: Pick<LockLineEntry, 'kind' | 'data'>) => {
-      return { join: { id, kind, ttlMs, beat: 0, ...(data !== undefined && { data }) } }
+    const joining = ({ data, ...fields }: OwnFields) => {
+      return { join: { id, ...fields, ttlMs, beat: 0, ...(data !== undefined && { data }) } }
     }
     const stamp =
       typeof own === 'function'

@@ -42,6 +42,8 @@ export const TIDY_ELEMENTS_MAX = 256
 export interface PageLimits {
   readonly count: number
   readonly bytes: number
+  /** Only for streams: the pages go from the newest entries to the oldest, and have no groups. */
+  readonly isReverse?: boolean
 }
 
 /** Returns the form of a `DataType`. Undefined if its collections always stay one value. */

@@ -6,6 +6,7 @@ import { type Pending, RECORD_BYTES, readPending } from '../pending-entries'
 import { fieldsIn, headItem, StoredStream } from '../stored-stream'
 import {
   after,
+  before,
   compareIds,
   ID_BYTES,
   ID_MAX,
@@ -114,9 +115,12 @@ class Pager {
   }
 
   *page(cursor: Buffer | undefined): Steps<CollectionPage> {
-    const from = cursor === undefined ? startOf(Stage.entries, NO_GROUP) : decodeCursor(cursor)
+    const { isReverse } = this.limits
+    const start = { stage: Stage.entries, position: isReverse ? ID_MAX : ID_MIN, group: NO_GROUP }
+    const from = cursor === undefined ? start : decodeCursor(cursor)
     let next = from.stage === Stage.entries ? yield* this.addEntries(from.position) : undefined
-    next ??= yield* this.addGroups(from)
+    if (isReverse) this.entries.reverse()
+    else next ??= yield* this.addGroups(from)
     const { head, isCounted } = this.stream
     const groups = this.groups.sort((a, b) => Buffer.compare(a.name, b.name))
     const first = headItem({ ...head, groups: groups.length }, isCounted)
@@ -139,17 +143,20 @@ class Pager {
   /** @returns where the next page begins; undefined if there are no more entries. */
   private *addEntries(from: StreamId): Steps<Cursor | undefined> {
     const { entries, topId } = this.stream
-    const options = { count: Math.max(1, this.limits.count), bytesMax: this.limits.bytes }
-    let last = topId
-    yield* entries.visit(entries.nameOf(from), entries.nameOf(ID_MAX), options, (entry) => {
+    const { count, bytes: bytesMax, isReverse = false } = this.limits
+    const options = { count: Math.max(1, count), bytesMax, isReverse }
+    const [low, high] = isReverse ? [ID_MIN, from] : [from, ID_MAX]
+    const end = isReverse ? this.stream.firstId : topId
+    let last = end
+    yield* entries.visit(entries.nameOf(low), entries.nameOf(high), options, (entry) => {
       last = idIn(entry.name)
       const item = Buffer.concat([entry.name.subarray(-ID_BYTES), entry.value])
       this.entries.push(item)
       this.take(item.length)
       return !this.isFull
     })
-    if (compareIds(last, topId) >= 0) return undefined
-    return { stage: Stage.entries, position: after(last), group: NO_GROUP }
+    if (compareIds(last, end) === 0) return undefined
+    return { stage: Stage.entries, position: (isReverse ? before : after)(last), group: NO_GROUP }
   }
 
   private *addGroups(from: Cursor): Steps<Cursor | undefined> {

@@ -1,6 +1,6 @@
 import { Problem, parseProblem } from './problem'
 
-/** Even a busy node answers within this time, unless the request allows it more. */
+/** Three times a node's usual time limit, so that only an overloaded node takes longer. */
 const TIMEOUT_MS = 15_000
 
 export interface RequestOptions {
@@ -16,7 +16,20 @@ export interface RequestOptions {
 }
 
 /** Sends a request to the node that served the page. @throws Problem, or the reason of `signal`. */
-export async function ask(path: string, options: RequestOptions = {}): Promise<Response> {
+export function ask(path: string, options: RequestOptions = {}): Promise<Response> {
+  return askAndRead(path, options, async (response) => response)
+}
+
+export function askJson<Answer>(path: string, options: RequestOptions = {}): Promise<Answer> {
+  return askAndRead(path, options, (response) => response.json())
+}
+
+/** The time limit also covers the body, so a failure of `read` is reported like one of `fetch`. */
+async function askAndRead<Answer>(
+  path: string,
+  options: RequestOptions,
+  read: (response: Response) => Promise<Answer>,
+): Promise<Answer> {
   const {
     signal,
     isRepeated,
@@ -24,20 +37,22 @@ export async function ask(path: string, options: RequestOptions = {}): Promise<R
     ...others
   } = options
   const deadline = AbortSignal.timeout(TIMEOUT_MS)
-  const response = await fetch(path, {
-    ...others,
-    credentials: 'same-origin',
-    signal: signal === undefined ? deadline : AbortSignal.any([signal, deadline]),
-  }).catch((cause: unknown) => {
-    if (signal?.aborted) throw cause
+  try {
+    const response = await fetch(path, {
+      ...others,
+      credentials: 'same-origin',
+      signal: signal === undefined ? deadline : AbortSignal.any([signal, deadline]),
+    })
+    if (response.ok) return await read(response)
+    const type = response.headers.get('content-type') ?? ''
+    throw parseProblem(response.status, type, await response.text())
+  } catch (cause) {
+    if (signal?.aborted || cause instanceof Problem || cause instanceof SyntaxError) throw cause
+    // A node's own time limit does not cover the wait for its turn, or for memory for the answer.
+    const detail = deadline.aborted
+      ? `this node has not answered within ${TIMEOUT_MS / 1_000} s, and may be overloaded`
+      : 'this node does not answer'
     const advice = isWrite ? undefined : isRepeated ? 'The page keeps trying.' : 'Try again.'
-    throw new Problem(0, 'this node does not answer', advice, undefined, isWrite)
-  })
-  if (response.ok) return response
-  const type = response.headers.get('content-type') ?? ''
-  throw parseProblem(response.status, type, await response.text())
-}
-
-export async function askJson<Answer>(path: string, options?: RequestOptions): Promise<Answer> {
-  return (await (await ask(path, options)).json()) as Answer
+    throw new Problem(0, detail, advice, undefined, isWrite)
+  }
 }

@@ -21,11 +21,10 @@ export interface ItemsPage {
 export function readItems(
   keyspace: string,
   key: KeyName,
-  from: string,
-  limit: number,
+  { from, limit, isReverse }: { from: string; limit: number; isReverse: boolean },
   signal?: AbortSignal,
 ): Promise<ItemsPage> {
-  const query = `limit=${limit}${from === '' ? '' : `&from=${from}`}`
+  const query = `limit=${limit}${from === '' ? '' : `&from=${from}`}${isReverse ? '&reverse=true' : ''}`
   return askJson(inKeyspace(keyspace, `/v1/items/${escapeKey(key)}?${query}`), signal && { signal })
 }
 

@@ -48,7 +48,8 @@ async function readSize(
   key: KeyName,
   signal?: AbortSignal,
 ): Promise<KeyValue | undefined> {
-  const { collection, stamp, expiresAtMs } = await readItems(keyspace, key, '', 1, signal)
+  const first = { from: '', limit: 1, isReverse: false }
+  const { collection, stamp, expiresAtMs } = await readItems(keyspace, key, first, signal)
   if (collection === undefined) return undefined
   const { kind, text } = previewOfCollection(collection)
   const known = { bytes: collection.bytes, etag: `"${stamp}"`, expiresAtMs, collection }

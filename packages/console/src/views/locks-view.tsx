@@ -81,8 +81,8 @@ function Locks({ prefix, round, onKey }: LocksProps) {
         >
           <tbody>
             {(pages.entries as readonly KeyEntry[]).map(({ key, value, stamp }) => {
-              const { holders, waiting } = holdersOf(value as LockLine)
-              const [first] = holders
+              const { mode, holders, waiting } = holdersOf(value as LockLine)
+              const first = holders[0] ?? waiting[0]
               return (
                 <tr key={escapeKey(key)}>
                   <th scope="row">
@@ -90,7 +90,7 @@ function Locks({ prefix, round, onKey }: LocksProps) {
                       {showKey(key)}
                     </button>
                   </th>
-                  <td>{first ? (first.kind === 'alone' ? 'exclusive' : 'shared') : NONE}</td>
+                  <td>{mode ?? NONE}</td>
                   <Members entries={holders} />
                   <Members entries={waiting} />
                   <td>{formatSpan(first?.ttlMs)}</td>

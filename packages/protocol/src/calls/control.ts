@@ -28,6 +28,7 @@ import type { TlsStatus } from './tls-status'
  * | explain     | `ExplainParams`     | `Explanation`                                         |
  * | traffic     | null                | `NodeTraffic`; for clients `ClusterTraffic`           |
  * | hot-keys    | null                | `HotKeysReport`: of one node, or for clients of all   |
+ * | slow-requests | null              | the latest slow requests; node to node                |
  * | stage       | `StageParams`       | `StageAnswer`                                         |
  * | touch       | `TouchParams`       | `TouchResult`                                         |
  * | items       | `ItemsParams`       | `ItemsAnswer`                                         |
@@ -62,6 +63,7 @@ export type ControlMethod =
   | 'status'
   | 'traffic'
   | 'hot-keys'
+  | 'slow-requests'
   | 'log-level'
   | 'profile'
   | 'explain'

@@ -12,6 +12,11 @@ export interface LockLineEntry {
   readonly id: string
   /** 'shared' entries do not exclude each other. */
   readonly kind: 'alone' | 'shared'
+  /**
+   * How many entries of the line are admitted: a semaphore's number, or 0 at a barrier. It serves
+   * only to show the line. Releases up to 0.4.0 do not store it.
+   */
+  readonly seats?: number
   /** An entry whose `beat` stays the same for this long is removed. */
   readonly ttlMs: number
   /** Rises as a sign of life. */

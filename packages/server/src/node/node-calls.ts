@@ -353,6 +353,7 @@ export class NodeCalls {
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)
     if (method === 'traffic') return node.reports.traffic()
     if (method === 'hot-keys') return node.reports.hotKeys()
+    if (method === 'slow-requests') return node.reports.slowRequests()
     if (method === 'publish') return this.publish(from, params)
     if (method === 'subscribed') return redis.remoteSubscribers.onSubscribed(params)
     if (method === 'subscribers') return this.subscribers(params)

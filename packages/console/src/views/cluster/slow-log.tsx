@@ -11,7 +11,9 @@ const FIRST_SHOWN = 10
 /** The answer to `GET /v1/slow-requests`. */
 interface SlowRequests {
   readonly limitMs: number | null
+  readonly missing: readonly string[]
   readonly requests: readonly {
+    readonly node: string
     readonly id: number
     readonly atMs: number
     readonly tookMs: number
@@ -24,12 +26,12 @@ interface SlowRequests {
   }[]
 }
 
-/** The latest slow requests of the node that has served the page. */
+/** The latest slow requests of all nodes. */
 export function SlowLog() {
   const { answer } = usePoll<SlowRequests>('/v1/slow-requests', EVERY_MS, true)
   const [isWhole, setWhole] = useState(false)
   if (answer === undefined) return null
-  const { limitMs, requests } = answer
+  const { limitMs, missing, requests } = answer
   const shown = isWhole ? requests : requests.slice(0, FIRST_SHOWN)
   return (
     <section aria-labelledby="slow-log-title">
@@ -37,18 +39,20 @@ export function SlowLog() {
       <p class="lead">
         {limitMs === null
           ? 'This node logs no slow requests, because its option slowRequestMs is 0.'
-          : `${shown.length === 0 ? 'No' : 'These'} requests to this node took ${formatLatency(limitMs)} or more.`}
+          : `${shown.length === 0 ? 'No' : 'These'} requests took ${formatLatency(limitMs)} or more.`}
+        {missing.length > 0 && ` The requests of ${missing.join(', ')} are missing.`}
       </p>
       {shown.length > 0 && (
         <Table
           label="Table of slow requests"
           class="slow-log"
-          columns={['Time', numeric('Took'), 'Request', 'Consistency', 'Outcome', 'Key']}
+          columns={['Time', 'Node', numeric('Took'), 'Request', 'Consistency', 'Outcome', 'Key']}
         >
           <tbody>
-            {shown.map(({ id, atMs, tookMs, verb, level, outcome, keyspace, key }) => (
-              <tr key={id}>
+            {shown.map(({ node, id, atMs, tookMs, verb, level, outcome, keyspace, key }) => (
+              <tr key={`${node} ${id}`}>
                 <td class="time">{formatTime(atMs)}</td>
+                <td class="key">{node}</td>
                 <td class="number">{formatLatency(tookMs)}</td>
                 <td>{verb}</td>
                 <td>{level}</td>

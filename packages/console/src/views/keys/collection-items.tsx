@@ -51,6 +51,7 @@ export function CollectionItems(props: CollectionItemsProps) {
   const words = TYPE_WORDS[type]
   const keyspace = useKeyspace()
   const [starts, setStarts] = useState(FIRST)
+  const [isReverse, setReverse] = useState(false)
   const [draft, setDraft] = useState('')
   const [wanted, setWanted] = useState('')
   const [work, setWork] = useState<{ readonly item?: Item; readonly isRemoval?: true }>()
@@ -58,7 +59,8 @@ export function CollectionItems(props: CollectionItemsProps) {
   const readPage = async (signal: AbortSignal): Promise<Page> => {
     const { cursor, skipped, index } = starts.at(-1)!
     const limit = Math.min(skipped + PAGE_ITEMS, READ_MAX)
-    const answer = await readItems(keyspace, name, cursor, limit, signal)
+    const query = { from: cursor, limit, isReverse: isReverse && type === 'stream' }
+    const answer = await readItems(keyspace, name, query, signal)
     if (answer.collection?.type !== type) {
       return { items: [], starts, note: 'The collection was replaced. Go back to its first page.' }
     }
@@ -85,6 +87,7 @@ export function CollectionItems(props: CollectionItemsProps) {
   const { answer, problem, again } = useAnswer(wanted === '' ? readPage : find, [
     starts,
     wanted,
+    isReverse,
     etag,
   ])
   const close = () => setWork(undefined)
@@ -109,7 +112,19 @@ export function CollectionItems(props: CollectionItemsProps) {
           setWanted(draft)
         }}
       >
-        {type !== 'stream' && (
+        {type === 'stream' ? (
+          <label class="tick">
+            <input
+              type="checkbox"
+              checked={isReverse}
+              onChange={({ currentTarget: { checked } }) => {
+                setReverse(checked)
+                setStarts(FIRST)
+              }}
+            />
+            Newest first
+          </label>
+        ) : (
           <>
             <input
               type="search"

@@ -1,7 +1,7 @@
 import type { Clock, RepeatedLines } from '@cassiopeia/env'
 
 /** How many of the latest slow requests are stored. */
-const KEPT = 128
+export const SLOW_REQUESTS_KEPT = 128
 /** Longer keys are truncated. */
 const KEY_BYTES_SHOWN = 120
 
@@ -40,7 +40,7 @@ export class SlowRequests {
     const [id, atMs] = [this.nextId, this.clock.wallMs()]
     this.nextId += 1
     this.kept.unshift({ id, atMs, tookMs, verb, level, outcome, key: shown })
-    if (this.kept.length > KEPT) this.kept.pop()
+    if (this.kept.length > SLOW_REQUESTS_KEPT) this.kept.pop()
     const text = shown?.toString('utf8')
     const isCut = key !== undefined && key.length > KEY_BYTES_SHOWN
     this.lines.warn('slow request', {

@@ -46,14 +46,15 @@ export function answerItems(
   deadlineMs: number,
 ): Promise<ItemsAnswer> {
   const key = parseKey(params)
-  const { level, limit, cursor: text } = params as ItemsParams
+  const { level, limit, cursor: text, isReverse } = params as ItemsParams
   if (!Object.hasOwn(ConsistencyLevel, String(level))) throw invalid('the request names no level')
   if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_ITEMS_MAX) {
     throw invalid(`a page has 1 to ${PAGE_ITEMS_MAX} items`)
   }
   const cursor = text === undefined ? undefined : decodeCursor(text)
   const pageOf = (found: FoundValue | undefined): ItemsAnswer => {
-    if (found?.kind === HEADER_KIND) return largePage(found, keys.forms, cursor, limit)
+    if (found?.kind === HEADER_KIND)
+      return largePage(found, keys.forms, cursor, limit, isReverse === true)
     // A large collection does not become small again, so the one of the cursor is gone.
     if (cursor !== undefined) return { isChanged: true }
     return found === undefined ? { isChanged: false } : smallPage(found)
@@ -67,14 +68,15 @@ function largePage(
   forms: CollectionForms,
   cursor: Cursor | undefined,
   count: number,
+  isReverse: boolean,
 ): ItemsAnswer {
   const { bytes: header } = found
   const generation = header.subarray(HeaderField.generation, HeaderField.generation + STAMP_BYTES)
   if (cursor !== undefined && !cursor.generation.equals(generation)) return { isChanged: true }
   const collection = found.open!()
   const form = forms(collection.type)!
-  const { value, next } = collection.scan(['items', cursor?.position, count], () =>
-    form.page(collection, cursor?.position, { count, bytes: PAGE_BYTES_MAX }),
+  const { value, next } = collection.scan(['items', cursor?.position, count, isReverse], () =>
+    form.page(collection, cursor?.position, { count, bytes: PAGE_BYTES_MAX, isReverse }),
   )
   const stamp = cursor?.stamp ?? found.stamp
   return {

@@ -20,6 +20,7 @@ import type { NodeSettings } from '../../base/common/options'
 import { addHotKeys } from '../../base/telemetry/hot-keys'
 import { RecentTimes } from '../../base/telemetry/recent-times'
 import { Verb } from '../../base/telemetry/request-times'
+import { SLOW_REQUESTS_KEPT, type SlowRequest } from '../../base/telemetry/slow-requests'
 import { bucketOf, TIME_BUCKETS } from '../../base/telemetry/time-buckets'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { NodeTls } from '../../base/transport/node-tls'
@@ -229,6 +230,32 @@ export class NodeReports {
     return addHotKeys(
       answers.flatMap(({ report }) => (report === undefined ? [] : [report as HotKeysReport])),
     )
+  }
+
+  slowRequests(): readonly SlowRequest[] {
+    return this.parts.coordinator.shared.slow.list
+  }
+
+  /**
+   * The latest slow requests of all live members, the latest first.
+   * @returns also the addresses of the members that have not answered, or have an earlier release.
+   * @throws like `trafficOfAll`.
+   */
+  async slowRequestsOfAll() {
+    const { membership } = this.parts
+    const { view } = membership
+    if (view === undefined) throw membership.notFormed()
+    const answers = await this.askAll(view, 'slow-requests', () => this.slowRequests())
+    const requests = answers.flatMap(({ seat, report = [] }) =>
+      (report as SlowRequest[]).map((each) => ({ ...each, node: view.addressOf(seat) })),
+    )
+    const answered = new Set(answers.filter(({ report }) => report).map(({ seat }) => seat))
+    return {
+      requests: requests.sort((a, b) => b.atMs - a.atMs).slice(0, SLOW_REQUESTS_KEPT),
+      missing: view.everyone
+        .filter((seat) => !answered.has(seat))
+        .map((seat) => view.addressOf(seat)),
+    }
   }
 
   /**

@@ -1,4 +1,6 @@
+import { startCluster } from '../../../src'
 import { WireClient } from '../../node/wire-client'
+import { ask } from './http-client'
 import { basic, jsonOf, ROOT, SECRET, type Send, withUsers } from './users-support'
 
 const RYAN = basic('ryan')
@@ -173,5 +175,76 @@ describe('http: browsing', () => {
       expect(await keysFor(RYAN)).toEqual([undefined, 'a/1'])
     }
     await withUsers({ ryan: ['metrics', 'read a/'] }, check, options)
+  })
+
+  test.each([
+    ['small', {}],
+    ['large', { 'collections.small-bytes': 0 }],
+  ])(
+    'http: a %s stream in reverse: has each entry once, the newest first',
+    async (form, tuning) => {
+      const check = async (send: Send) => {
+        const ids = ['0-1', '1-0', '1-1', '2-0', '3-0', '3-1', '4-0']
+        await run(send, 'x', ...ids.map((id) => ['XADD', id, 'n', id]), ['XDEL', '2-0', '4-0'])
+        for (const limit of [1, 2, 5, 9]) {
+          const pages = await pagesOf(send, `/v1/items/x?reverse=true&limit=${limit}`)
+          const found = pages.flatMap(({ items }) => items).map(({ id }) => id)
+          expect(found).toEqual(['3-1', '3-0', '1-1', '1-0', '0-1'])
+          expect(pages).toHaveLength(form === 'small' ? 1 : Math.ceil(5 / limit))
+        }
+        await run(send, 'l', ['RPUSH', 'a'])
+        expect((await send(ROOT, 'GET /v1/items/l?reverse=true')).status).toBe(400)
+      }
+      await withUsers({}, check, { tuning })
+    },
+  )
+
+  test.each([
+    ['from outside the home of a keyspace', { east: 1, west: 1 }, {}, 'shop'],
+    ['at feature level 5', { east: 1, west: 1 }, { featureLevelMax: 5 }, 'shop'],
+    ['at feature level 0', undefined, { featureLevelMax: 0 }, 'default'],
+  ])("http: the console's routes: work %s", async (_, datacenters, level, keyspace) => {
+    const node = { partitionBits: 10, slowRequestMs: 1, ...level }
+    const size = datacenters === undefined ? { nodes: 2 } : { datacenters }
+    const cluster = await startCluster({ ...size, node, simulated: true, seed: 'routes' })
+    try {
+      const send = async (line: string, body?: object, node = 1) => {
+        const [method, path] = line.split(' ') as [string, string]
+        const answer = await ask(cluster, method, path, { body: JSON.stringify(body) ?? '', node })
+        return jsonOf(answer)
+      }
+      if (keyspace === 'shop') await send('POST /v1/keyspaces', { name: 'shop', home: ['east'] })
+      const query = `keyspace=${keyspace}`
+      const commands = [{ run: ['XADD', '1-1', 'n', 1] }, { run: ['XADD', '1-2', 'n', 2] }]
+      const replies = ['1-1', '1-2']
+      expect(await send(`POST /v1/items/a/x?${query}`, { commands })).toEqual({ replies })
+      const hset = { commands: [{ run: ['HSETNX', 'f', 'v'], expect: 1 }] }
+      expect(await send(`POST /v1/items/h?${query}`, hset, 0)).toEqual({ replies: [1] })
+      expect(await send(`POST /v1/items/h?${query}`, hset)).toMatchObject({ status: 409 })
+      const answers = []
+      for (const path of ['items/h?item=f', 'items/a/x?reverse=true', 'groups/a/x?']) {
+        answers.push(await send(`GET /v1/${path}&${query}`))
+      }
+      for (const path of ['browse?separators=/', 'usage?read=10', 'leases?']) {
+        answers.push(await send(`GET /v1/${path}&${query}`))
+      }
+      expect(answers).toMatchObject([
+        { items: [['f', 'v']] },
+        { items: [{ id: '1-2' }, { id: '1-1' }] },
+        { groups: [] },
+        { entries: [{ folder: 'a/' }, { key: 'h', type: 'hash' }] },
+        { keys: 2 },
+        { leases: [] },
+      ])
+      const [first, second] = cluster.contactPoints
+      const slow = await send('GET /v1/slow-requests')
+      expect(slow.missing).toEqual([])
+      expect(slow.requests).toContainEqual(expect.objectContaining({ node: first, key: 'h' }))
+      expect(slow.requests).toContainEqual(expect.objectContaining({ node: second, key: 'a/x' }))
+      await cluster.run(cluster.stop(0))
+      expect((await send('GET /v1/slow-requests')).missing).toEqual([first])
+    } finally {
+      await cluster.close()
+    }
   })
 })

@@ -68,6 +68,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // The answer is the whole cluster map, with the hashes of passwords.
   join: 'root',
   'has-map': 'peer',
+  'slow-requests': 'peer',
   'has-keyspaces': 'peer',
   'keyspace-edit': 'peer',
   'keyspace-sizes': 'peer',

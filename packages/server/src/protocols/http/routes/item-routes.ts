@@ -82,6 +82,7 @@ export function itemRoutes(services: HttpServices, redis: RespGateway): readonly
         type: 'key',
         doc: 'Returns only this field of a hash, this member of a set or sorted set, or the element of a list with this index.',
       },
+      reverse: { type: 'flag', doc: 'Begins a stream with its newest entry.' },
       json: JSON_FORM,
       consistency: LEVEL,
       timeout: TIMEOUT,
@@ -92,7 +93,7 @@ export function itemRoutes(services: HttpServices, redis: RespGateway): readonly
       404: { doc: 'The key has no value.' },
     },
     async run(exchange, parameters) {
-      const { from, limit = PAGE_ITEMS_DEFAULT, item } = parameters
+      const { from, limit = PAGE_ITEMS_DEFAULT, item, reverse = false } = parameters
       const level = levelOf(exchange, parameters.consistency)
       // An empty cursor means the beginning: clients that read pages in a loop begin with it.
       const params: ItemsParams = {
@@ -100,6 +101,7 @@ export function itemRoutes(services: HttpServices, redis: RespGateway): readonly
         level: consistencyName(level),
         limit: item === undefined ? limit : 1,
         ...(from && { cursor: from }),
+        isReverse: reverse,
       }
       const deadlineMs = services.deadlineMs(parameters.timeout)
       const read = () => node.call('items', params, deadlineMs, exchange.login)
@@ -107,8 +109,11 @@ export function itemRoutes(services: HttpServices, redis: RespGateway): readonly
       if (answer.found === undefined && !answer.isChanged) {
         throw new HttpProblem(404, 'the key has no value')
       }
+      if (reverse && (answer.found?.type ?? 'stream') !== 'stream') {
+        throw invalid('only a stream can be read in reverse')
+      }
       const json = jsonForm(parameters.json)
-      let page = bodyOf(answer, json)
+      let page = bodyOf(answer, json, reverse)
       if (item !== undefined && answer.found !== undefined) {
         const commands = new ItemCommands(redis, params.key)
         const items = await findItem(commands, answer.found.type, item, level, deadlineMs)
@@ -155,14 +160,19 @@ async function findItem(
   return [type === 'list' ? decodedReply(reply) : [decodedReply(item), decodedReply(reply)]]
 }
 
-function bodyOf({ found, page, next, isChanged }: ItemsAnswer, json: JsonForm): object {
+function bodyOf(
+  { found, page, next, isChanged }: ItemsAnswer,
+  json: JsonForm,
+  isReverse = false,
+): object {
+  const items = page === undefined ? [] : decodeItems(page)
   return {
     ...(found && {
       collection: { type: found.type, count: found.count, bytes: found.bytes },
       stamp: formatStamp(Buffer.from(found.stamp, 'hex'), 0),
       ...(found.expiryMs > 0 && { expiresAtMs: found.expiryMs }),
     }),
-    items: page === undefined ? [] : json.ofDecoded(decodeItems(page)),
+    items: json.ofDecoded(isReverse ? items.reverse() : items),
     changed: isChanged,
     ...(next !== undefined && { cursor: next }),
   }

@@ -69,23 +69,25 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
     route({
       method: 'GET',
       path: '/v1/slow-requests',
-      summary: "Returns the latest slow requests of this node's clients, as SLOWLOG does",
+      summary: 'Returns the latest slow requests of all live members',
       parameters: {},
       answers: {
         200: { doc: 'The latest request first.', content: { 'application/json': SLOW_REQUESTS } },
       },
-      run(exchange) {
-        const { coordinator, keyspace } = services.node
-        const { list, limitMs } = coordinator.shared.slow
+      async run(exchange) {
+        const { coordinator, keyspace, reports } = services.node
+        const { limitMs } = coordinator.shared.slow
+        const { requests, missing } = await reports.slowRequestsOfAll()
         const names = new Map(keyspace.all().map(({ id, name }) => [id, name]))
         const keyFields = (key: Buffer | undefined) => {
-          if (key === undefined || !exchange.login.permissions.mayRead(key)) return undefined
+          if (!Buffer.isBuffer(key) || !exchange.login.permissions.mayRead(key)) return undefined
           const name = names.get(keyspaceIdOfKey(key))
           return name && { keyspace: name, key: keyNotation(withoutKeyspace(key)) }
         }
         exchange.sendJson(200, {
           limitMs: Number.isFinite(limitMs) ? limitMs : null,
-          requests: list.map(({ key, atMs, ...rest }) => {
+          missing,
+          requests: requests.map(({ key, atMs, ...rest }) => {
             return { ...rest, atMs: Math.floor(atMs), ...keyFields(key) }
           }),
         })
@@ -151,15 +153,17 @@ const HOT_KEYS = {
 } as const
 const SLOW_REQUESTS = {
   type: 'object',
-  required: ['limitMs', 'requests'],
+  required: ['limitMs', 'missing', 'requests'],
   properties: {
-    limitMs: { ...MS, description: 'The option slowRequestMs; null if nothing is logged.' },
+    limitMs: { ...MS, description: "This node's option slowRequestMs; null if it logs nothing." },
+    missing: { type: 'array', items: TEXT, description: 'The members that have not answered.' },
     requests: {
       type: 'array',
       items: {
         type: 'object',
-        required: ['id', 'atMs', 'tookMs', 'verb', 'level', 'outcome'],
+        required: ['node', 'id', 'atMs', 'tookMs', 'verb', 'level', 'outcome'],
         properties: {
+          node: { ...TEXT, description: 'The address of the member that served the request.' },
           id: { type: 'integer' },
           atMs: { type: 'integer' },
           tookMs: { type: 'number' },
