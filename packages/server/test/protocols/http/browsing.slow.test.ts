@@ -222,10 +222,10 @@ describe('http: browsing', () => {
       expect(await send(`POST /v1/items/h?${query}`, hset, 0)).toEqual({ replies: [1] })
       expect(await send(`POST /v1/items/h?${query}`, hset)).toMatchObject({ status: 409 })
       const answers = []
-      for (const path of ['items/h?item=f', 'items/a/x?reverse=true', 'groups/a/x?']) {
+      for (const path of ['items/h?item=f', 'items/a/x?reverse=true', 'groups/a/x?timeout=5s']) {
         answers.push(await send(`GET /v1/${path}&${query}`))
       }
-      for (const path of ['browse?separators=/', 'usage?read=10', 'leases?']) {
+      for (const path of ['browse?separators=/', 'usage?read=10', 'leases?prefix=a']) {
         answers.push(await send(`GET /v1/${path}&${query}`))
       }
       expect(answers).toMatchObject([
