@@ -5,8 +5,8 @@
  * such buffers from its heap and keeps their memory, for which a small node has no space. Only the
  * environment at the start of a process can fix the threshold, so a small node starts again.
  */
-import { readFileSync, statSync } from 'node:fs'
-import { collectWhenIdle, keepHeapTight, type Logger, NodeUsage } from '@cassiopeia/env'
+import { statSync } from 'node:fs'
+import { collectWhenIdle, keepHeapTight, type Logger, NodeUsage, usesGlibc } from '@cassiopeia/env'
 import type { Node } from '@cassiopeia/server'
 import type { Io } from '../process/io'
 import { splitList } from './node-flags'
@@ -53,12 +53,4 @@ export function canReadAgain(flags: Flags): boolean {
   const isDescriptor = (text: unknown) => /(^|,)\/(dev|proc\/self)\/fd\//.test(String(text))
   const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile()
   return !Object.values(flags).some(isDescriptor) && read.every(isFile)
-}
-
-function usesGlibc(): boolean {
-  try {
-    return /\/libc(\.so\.6|-2\.)/.test(readFileSync('/proc/self/maps', 'latin1'))
-  } catch {
-    return false
-  }
 }

@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { CassioClient } from '@cassiopeia/client'
+import { rawCommandLine } from '@cassiopeia/env'
 import { askHiddenOnTerminal, askOnTerminal } from '../process/ask-on-terminal'
 import { ExitCode } from '../process/exit-codes'
 import { type Io, say, write } from '../process/io'
@@ -45,7 +45,7 @@ export async function runVerbCommand(
   given: readonly string[],
   io: Io,
 ): Promise<number> {
-  if (given.some((each) => each.includes('\ufffd'))) refuseDamaged(given, readCommandLine())
+  if (given.some((each) => each.includes('\ufffd'))) refuseDamaged(given, rawCommandLine())
   const operands = flags.escapes ? words.map(decodeEscapes) : words
   const { ofVerb, ofLogin } = sortSharedFlags(verb.name, words, flags, io.environment)
   const input = new VerbInput(verb, operands, verbOptions(verb, ofVerb), positionsIn(verb, given))
@@ -81,15 +81,6 @@ export async function runVerbCommand(
   } finally {
     stop.forget()
     await client.disconnect()
-  }
-}
-
-function readCommandLine(): Buffer | undefined {
-  try {
-    return readFileSync('/proc/self/cmdline')
-  } catch {
-    // Only Linux has this file.
-    return undefined
   }
 }
 

@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { isRunning, startIdentified } from '@cassiopeia/env'
-import { IS_WINDOWS, testIf } from '../../../../test/needs'
+import { askToStop, isRunning, killProcess, startIdentified } from '@cassiopeia/env'
+import { IS_WINDOWS, testIf, testOnUnix } from '../../../../test/needs'
 import { newStopPipe } from '../../../env/src/node/process/stop-pipe'
 import { logTail } from '../../src/local-cluster/launcher'
 import { readState, writeState } from '../../src/local-cluster/state-file'
@@ -87,6 +87,24 @@ describe('processes: stopping', () => {
     expect(await stopProcesses([identity], warn, 1)).toEqual([])
     expect(isRunning(identity)).toBe(false)
     expect(warn).toHaveBeenCalledWith([identity])
+  })
+
+  testOnUnix('ps')('ps cannot be run: the pid is not signalled, and not forgotten', async () => {
+    const { identity } = await start()
+    const stranger = { pid: identity.pid, startedAs: 'UTC Thu Jan  1 00:00:00 1970' }
+    const { env, platform } = process
+    const kill = jest.spyOn(process, 'kill')
+    try {
+      Object.defineProperty(process, 'platform', { value: 'darwin' })
+      process.env = { ...env, PATH: __dirname }
+      killProcess(stranger)
+      expect([askToStop(stranger), isRunning(stranger)]).toEqual([false, true])
+      expect(kill.mock.calls.filter(([, signal]) => signal !== 0)).toEqual([])
+    } finally {
+      kill.mockRestore()
+      process.env = env
+      Object.defineProperty(process, 'platform', { value: platform })
+    }
   })
 
   test('a reused pid: is left alone', async () => {

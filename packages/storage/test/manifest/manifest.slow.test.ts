@@ -267,13 +267,15 @@ describe('manifest', () => {
       const seen = new Set<string>()
       const tables = () => node.disk.paths().filter((path) => path.endsWith('.table'))
       for (let round = 0; round < 5; round += 1) {
+        const orphan = `/data/tables/${tableName(100_000 * (round + 1))}`
+        await (await node.ports.disk.open(orphan, 'create')).close()
         const old = new Set(tables())
         const client = await openClient(node.ports, OPTIONS)
         await writeSome(client, model, round * 7)
         await client.store.compact()
         const made = tables().filter((name) => !old.has(name))
         expect(made.length).toBeGreaterThan(0)
-        for (const name of made) expect(seen.has(name)).toBe(false)
+        for (const name of made) expect([seen.has(name), name > orphan]).toEqual([false, true])
         for (const name of made) seen.add(name)
         await client.store.close()
       }

@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
+import { REMOVE_FOLDER } from '@cassiopeia/env'
 import { CassioError, type ClusterMember, type MembersRequest } from '@cassiopeia/protocol'
 import { findFoundings, foundingOf } from '../../local-cluster/founding'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
@@ -116,6 +117,6 @@ function forget(directory: string, ports: readonly number[], drained: readonly n
     nodes: state.nodes.filter(({ port }) => !ports.includes(port)),
   })
   for (const port of drained) {
-    rmSync(nodeDirectory(directory, port), { recursive: true, force: true })
+    rmSync(nodeDirectory(directory, port), REMOVE_FOLDER)
   }
 }

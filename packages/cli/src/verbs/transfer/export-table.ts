@@ -1,7 +1,7 @@
 import { mkdtemp, open, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { processClock } from '@cassiopeia/env'
+import { processClock, REMOVE_FOLDER } from '@cassiopeia/env'
 import { invalid } from '@cassiopeia/protocol'
 import {
   type EntryInNotation,
@@ -88,7 +88,7 @@ async function exportToStream(
     if (!totals.complete) throw interrupted(call, undefined)
     return { ...copied, keys: totals.rows, elapsedMs: copied.elapsedMs + totals.elapsedMs }
   } finally {
-    await rm(folder, { recursive: true, force: true })
+    await rm(folder, REMOVE_FOLDER)
   }
 }
 

@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process'
 import { promises } from 'node:fs'
 import { resolve } from 'node:path'
+import { IS_WINDOWS } from '../platform'
 
 /**
  * The result of `fs.statfs`. Only Node.js 26 and the releases that have adopted it return `frsize`.
@@ -59,7 +60,7 @@ export class FreeSpace {
   private unitBytes(path: string, size: FileSystemSize): number | Promise<number> {
     const { bsize, frsize } = size
     if (frsize !== undefined && frsize > 0) return frsize
-    if (bsize <= UNIT_BYTES_SURE || process.platform === 'win32') return bsize
+    if (bsize <= UNIT_BYTES_SURE || IS_WINDOWS) return bsize
     let unit = this.unitByPath.get(path)
     if (unit === undefined) {
       unit = this.df(path).then(

@@ -12,12 +12,20 @@ const HELD_CODES: readonly unknown[] = ['EPERM', 'EBUSY', 'EACCES']
 /** A lack of permission has the same codes, so these pauses also delay that error, by 2.5 s. */
 const PAUSES_MS: readonly number[] = [10, 20, 40, 80, 160, 320, 640, 1_280]
 
-export function renameFile(from: string, to: string): Promise<void> {
-  return IS_WINDOWS ? retryWhileHeld(() => promises.rename(from, to)) : promises.rename(from, to)
+/** The options with which `rm` deletes a folder. It then repeats by itself, for 2.8 s. */
+export const REMOVE_FOLDER = Object.freeze({
+  recursive: true,
+  force: true,
+  maxRetries: IS_WINDOWS ? 7 : 0,
+})
+
+/** Makes a call that fails on Windows while another program has its file open. */
+export function patiently(call: () => Promise<void>): Promise<void> {
+  return IS_WINDOWS ? retryWhileHeld(call) : call()
 }
 
-export function unlinkFile(path: string): Promise<void> {
-  return IS_WINDOWS ? retryWhileHeld(() => promises.unlink(path)) : promises.unlink(path)
+export function renameFile(from: string, to: string): Promise<void> {
+  return patiently(() => promises.rename(from, to))
 }
 
 /** Blocks the event loop while it waits, so it is for commands and not for nodes. */

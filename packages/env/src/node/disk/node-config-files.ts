@@ -11,6 +11,7 @@ import {
 } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import type { ConfigFiles, FileAccess, FileFacts } from '../../ports/config-files'
+import { IS_WINDOWS } from '../platform'
 
 /** `read` fails when the pipe closes without a line, which happens only if the parent has died. */
 const AT_DEATH = `trap '' HUP INT TERM PIPE; echo; read -r line ||
@@ -80,7 +81,7 @@ export class NodeConfigFiles implements ConfigFiles {
     backup: string | undefined,
     inPlace = false,
   ): Promise<() => Promise<void>> {
-    if (process.platform === 'win32') return async () => {}
+    if (IS_WINDOWS) return async () => {}
     // Nodes do not need this module.
     const { spawn } = require('node:child_process') as typeof import('node:child_process')
     const child = spawn(

@@ -22,10 +22,11 @@ import type { Disk, DiskFile, DiskLock } from '../../ports/disk'
 import { type Logger, silentLogger } from '../../ports/logger'
 import { systemError } from '../../system-error'
 import { guarded, LockGuards } from '../file-lock/lock-guards'
+import { IS_WINDOWS } from '../platform'
 import { readInPool } from '../threads/thread-pool'
 import { noteFileRead } from '../v8/compile-when-busy'
 import { FreeSpace } from './free-space'
-import { renameFile, unlinkFile } from './held-files'
+import { patiently } from './held-files'
 import { makePrivateDirectory, PRIVATE_FILE } from './private-files'
 
 // Plain descriptors instead of FileHandle: they take less work for each call, and the garbage
@@ -67,8 +68,9 @@ const ZEROS_MAX = 64
 const NO_DIRECTORY_SYNC: readonly unknown[] = ['EINVAL', 'ENOTSUP']
 
 export class NodeDisk implements Disk {
+  /** `ThreadWorkers` passes these guards on to the disks of its threads. */
+  readonly guards = new LockGuards()
   private readonly freeSpace = new FreeSpace()
-  private readonly guards = new LockGuards()
   private hasWarned = false
 
   /**
@@ -133,7 +135,9 @@ export class NodeDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return guarded(this.guards.of(to), () => renameFile(from, to))
+    const guard = this.guards.of(to)
+    // Each attempt is guarded, because the lock may be lost in a pause between two of them.
+    return patiently(() => guarded(guard, () => promises.rename(from, to)))
   }
 
   link(from: string, to: string): Promise<void> {
@@ -141,7 +145,8 @@ export class NodeDisk implements Disk {
   }
 
   unlink(path: string): Promise<void> {
-    return guarded(this.guards.of(path), () => unlinkFile(path))
+    const guard = this.guards.of(path)
+    return patiently(() => guarded(guard, () => promises.unlink(path)))
   }
 
   removeDirectory(path: string): Promise<void> {
@@ -150,7 +155,7 @@ export class NodeDisk implements Disk {
 
   async syncDirectory(directory: string): Promise<void> {
     // Windows cannot open a directory as a file, but NTFS journals its entries.
-    if (process.platform === 'win32') return
+    if (IS_WINDOWS) return
     const descriptor = await fs.open(directory, constants.O_RDONLY | constants.O_DIRECTORY)
     try {
       await fs.fsync(descriptor)

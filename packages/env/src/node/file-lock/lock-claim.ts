@@ -6,8 +6,9 @@
  *
  * Earlier releases wrote only an id as the third word, and read only the first two.
  */
-import { readFile, readlink } from 'node:fs/promises'
+import { readlink } from 'node:fs/promises'
 import { hostname } from 'node:os'
+import { bootId, pidExists, startOf } from '../process/proc-files'
 
 export interface Claim {
   /** 0 if the text is not a claim: a power cut has torn it, or it is just being written. */
@@ -20,7 +21,7 @@ export interface Claim {
 }
 
 export async function claimFor(id: string): Promise<string> {
-  const start = (await startOf(process.pid)) ?? '-'
+  const start = startOf(process.pid) ?? '-'
   return `${process.pid} ${start} ${id},${await ownPidScope()},${encodeURIComponent(hostname())}\n`
 }
 
@@ -43,9 +44,9 @@ export async function isInPidScope(claim: Claim): Promise<boolean> {
  * Whether the process that wrote `claim` is still running, given that its pid can be looked up
  * here.
  */
-export async function runsHere(claim: Claim): Promise<boolean> {
+export function runsHere(claim: Claim): boolean {
   if (claim.pid === 0 || !pidExists(claim.pid)) return false
-  const start = await startOf(claim.pid)
+  const start = startOf(claim.pid)
   // The start time is unknown on this system or hidden from us, so the pid alone decides.
   if (start === undefined || claim.start === '-') return true
   return start === claim.start
@@ -58,42 +59,8 @@ export async function runsHere(claim: Claim): Promise<boolean> {
 async function ownPidScope(): Promise<string> {
   try {
     const namespace = await readlink('/proc/self/ns/pid')
-    return `${await bootId()}/${namespace.replace(/\D/g, '')}`
+    return `${bootId()}/${namespace.replace(/\D/g, '')}`
   } catch {
     return encodeURIComponent(hostname())
   }
-}
-
-function pidExists(pid: number): boolean {
-  try {
-    process.kill(pid, 0)
-    return true
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM'
-  }
-}
-
-/**
- * Distinguishes processes that have had the same pid: returns boot id and start time, in clock
- * ticks since boot; 'dead' for a process that has ended and waits for its parent; undefined without
- * /proc.
- * @see proc_pid_stat(5): state is field 3 and starttime field 22; the name, field 2, may contain
- *   ')'.
- */
-async function startOf(pid: number): Promise<string | undefined> {
-  let stat: string
-  try {
-    stat = await readFile(`/proc/${pid}/stat`, 'utf8')
-  } catch {
-    return undefined
-  }
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  const [state, startTicks] = [fields[0], fields[19]]
-  if (state === 'Z' || state === 'X') return 'dead'
-  return `${await bootId()}:${startTicks}`
-}
-
-async function bootId(): Promise<string> {
-  const text = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => '')
-  return text.trim()
 }

@@ -45,6 +45,7 @@ import {
   SignOfLife,
   showsLife,
   signId,
+  signPath,
 } from './sign-of-life'
 
 /**
@@ -70,6 +71,24 @@ export interface FileLock extends DiskLock {
    * @throws Error with code 'ELOCKED' once another process may have taken the lock.
    */
   readonly guard: (() => void) | undefined
+  readonly files: LockFiles
+}
+
+/** The files that show a lock's owner. Plain data, so that other threads can check them. */
+export interface LockFiles {
+  readonly path: string
+  readonly claim: string
+  readonly sign: string
+}
+
+/**
+ * The guard for the owner's other threads, which have no lease and keep running at a breakpoint. A
+ * successor replaces the claim and removes the sign before it uses any file. A cleanup job that has
+ * deleted only one of the two does not end the lock.
+ * @throws Error with code 'ELOCKED'
+ */
+export function checkNotTaken({ path, claim, sign }: LockFiles): void {
+  if (!existsSync(sign) && !hasClaim(path, claim)) throw takenError(path)
 }
 
 /** @throws Error with code 'ELOCKED', which names the path and the owner's pid. */
@@ -85,7 +104,8 @@ export async function acquireLockFile(path: string, times = BEAT_TIMES): Promise
     await claimant.refuseSecond(path)
     await sign.setOwner(true)
     if (!(await claimant.holds(path))) throw await lockedError(path, await readClaim(path))
-    return new LockFile(path, claimant, sign, times)
+    const files = { path, claim, sign: signPath(dirname(path), id) }
+    return new LockFile(files, claimant, sign, times)
   } catch (error) {
     await claimant.removeClaim(path).finally(() => sign.end())
     throw error
@@ -94,6 +114,7 @@ export async function acquireLockFile(path: string, times = BEAT_TIMES): Promise
 
 class LockFile implements FileLock {
   readonly guard: (() => void) | undefined
+  private readonly path: string
   private isLost = false
   private released: Promise<void> | undefined
   private checking: Promise<void> | undefined
@@ -104,11 +125,12 @@ class LockFile implements FileLock {
   private onRestoring: () => void = () => {}
 
   constructor(
-    private readonly path: string,
+    readonly files: LockFiles,
     private readonly claimant: Claimant,
     private readonly sign: SignOfLife,
     { beatMs }: BeatTimes,
   ) {
+    this.path = files.path
     this.guard = sign.needsLease ? () => this.checkLease() : undefined
     this.lost = new Promise((resolve) => {
       this.onTaken = resolve
@@ -153,10 +175,7 @@ class LockFile implements FileLock {
     const isUnchallenged = () => this.claimant.isUnchallenged(this.path)
     if (!this.isLost && (this.released !== undefined || this.sign.hasLease(isUnchallenged))) return
     this.lose()
-    const message =
-      `ELOCKED: another process has taken '${this.path}' while this one was paused, ` +
-      'or its files were deleted; nothing more is written until it is opened again'
-    throw Object.assign(new Error(message), { code: 'ELOCKED' })
+    throw takenError(this.path)
   }
 
   private lose(): void {
@@ -226,13 +245,7 @@ class Claimant {
    * So either it sees the beat, or we see its second lock, or else the claim that it has put.
    */
   isUnchallenged(path: string): boolean {
-    if (existsSync(takeoverPath(path))) return false
-    try {
-      return readFileSync(path, 'utf8') === this.claim
-    } catch (error) {
-      if (systemCode(error) === 'ENOENT') return false
-      throw error
-    }
+    return !existsSync(takeoverPath(path)) && hasClaim(path, this.claim)
   }
 
   async removeClaim(path: string): Promise<void> {
@@ -343,12 +356,28 @@ class Claimant {
       return now !== undefined && now.pid !== 0
     }
     const isLocal = await isInPidScope(owner)
-    if (isLocal && !(await runsHere(owner))) return false
+    if (isLocal && !runsHere(owner)) return false
     if (owner.id === undefined) return true
     // That a process with this pid runs here is not enough: the directory may be a copy of the one
     // that it uses.
     return (await showsLife(dirname(path), owner.id, this.times, this.stopped)) ?? isLocal
   }
+}
+
+function hasClaim(path: string, claim: string): boolean {
+  try {
+    return readFileSync(path, 'utf8') === claim
+  } catch (error) {
+    if (systemCode(error) === 'ENOENT') return false
+    throw error
+  }
+}
+
+function takenError(path: string): Error {
+  const message =
+    `ELOCKED: another process has taken '${path}' while this one was paused, ` +
+    'or its files were deleted; nothing more is written until it is opened again'
+  return Object.assign(new Error(message), { code: 'ELOCKED' })
 }
 
 function takeoverPath(path: string): string {

@@ -1,27 +1,46 @@
 import { dirname, resolve, sep } from 'node:path'
 import type { DiskLock } from '../../ports/disk'
-import { acquireLockFile, type FileLock } from './lock-file'
+import { acquireLockFile, checkNotTaken, type FileLock, type LockFiles } from './lock-file'
 
 type Guard = FileLock['guard']
+
+interface HeldLock {
+  readonly prefix: string
+  readonly files: LockFiles
+  readonly guard: () => void
+}
+
+/** A lock as another thread gets it. */
+export type SharedLock = Omit<HeldLock, 'guard'>
 
 /**
  * The locks of a disk that a paused process can lose. Each guards the files in its directory and
  * below, so that no user of the disk can forget the check.
  */
 export class LockGuards {
-  private readonly held = new Set<{ readonly prefix: string; readonly guard: () => void }>()
+  private held = new Set<HeldLock>()
 
   /** @throws as `acquireLockFile`. */
   async lock(path: string): Promise<DiskLock> {
     const lock = await acquireLockFile(path)
     if (lock.guard === undefined) return lock
-    const entry = { prefix: resolve(dirname(path)) + sep, guard: lock.guard }
+    const entry = { prefix: resolve(dirname(path)) + sep, files: lock.files, guard: lock.guard }
     this.held.add(entry)
     return {
       onLost: (run) => lock.onLost!(run),
       onRestored: (run) => lock.onRestored!(run),
       release: () => lock.release().finally(() => this.held.delete(entry)),
     }
+  }
+
+  /** The locks that are held now, for `adopt` in another thread. */
+  share(): SharedLock[] {
+    return [...this.held].map(({ prefix, files }) => ({ prefix, files }))
+  }
+
+  /** Guards the files of another thread's locks, in place of those before. */
+  adopt(locks: readonly SharedLock[]): void {
+    this.held = new Set(locks.map((each) => ({ ...each, guard: () => checkNotTaken(each.files) })))
   }
 
   /** The guard of the nearest lock above a file; undefined if the file needs none. */

@@ -2,8 +2,7 @@
 
 import { promises } from 'node:fs'
 import { systemCode } from '../../system-error'
-import { retryWhileHeld, unlinkFile } from '../disk/held-files'
-import { IS_WINDOWS } from '../platform'
+import { patiently } from '../disk/held-files'
 
 /** The text of a file; undefined if it does not exist. */
 export async function readIfExists(path: string): Promise<string | undefined> {
@@ -12,12 +11,12 @@ export async function readIfExists(path: string): Promise<string | undefined> {
     text = await promises.readFile(path, 'utf8')
   }
   // Windows refuses to open a deleted file until its last reader has closed it.
-  await (IS_WINDOWS ? retryWhileHeld(read) : read()).catch(ignoreMissing)
+  await patiently(read).catch(ignoreMissing)
   return text
 }
 
 export function removeIfExists(path: string): Promise<void> {
-  return unlinkFile(path).catch(ignoreMissing)
+  return patiently(() => promises.unlink(path)).catch(ignoreMissing)
 }
 
 function ignoreMissing(error: unknown): void {

@@ -294,7 +294,7 @@ function isForLocked(text: string): boolean {
 async function hasEnded(text: string): Promise<boolean> {
   // Earlier releases wrote only the counter.
   const claim = parseClaim(text.slice(COUNTER_LENGTH))
-  return claim.pid !== 0 && (await isInPidScope(claim)) && !(await runsHere(claim))
+  return claim.pid !== 0 && (await isInPidScope(claim)) && !runsHere(claim)
 }
 
 /**

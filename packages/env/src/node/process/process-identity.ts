@@ -7,9 +7,9 @@
  * - on Windows, the name of the process's stop pipe.
  */
 import type { ChildProcess, SpawnOptions } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { systemCode } from '../../system-error'
 import { IS_WINDOWS } from '../platform'
+import { ENDED, pidExists, startOf } from './proc-files'
 import {
   isStopPipe,
   newStopPipe,
@@ -30,7 +30,6 @@ export interface IdentifiedChild {
   readonly identity: ProcessIdentity
 }
 
-const ENDED = 'ended'
 /** Begins a start time from `ps`. Releases up to 0.4.0 stored the user's local time without it. */
 const IN_UTC = 'UTC '
 
@@ -63,12 +62,18 @@ export function identityOf(pid: number): ProcessIdentity {
 }
 
 /** Whether this process still runs, and not another one with its pid. */
-export function isRunning({ pid, startedAs: recorded }: ProcessIdentity): boolean {
+export function isRunning(identity: ProcessIdentity): boolean {
+  return isSameProcess(identity) !== false
+}
+
+/** @returns undefined if the pid exists but its start time cannot be read, as when `ps` fails. */
+function isSameProcess({ pid, startedAs: recorded }: ProcessIdentity): boolean | undefined {
   if (!pidExists(pid)) return false
   if (IS_WINDOWS) return isStopPipe(recorded) && stopPipeExists(recorded)
   const now = startedAs(pid, recorded?.startsWith(IN_UTC) === false)
   if (now === ENDED) return false
-  return now === undefined || recorded === null || now === recorded
+  if (recorded === null) return true
+  return now === undefined ? undefined : now === recorded
 }
 
 /**
@@ -77,47 +82,29 @@ export function isRunning({ pid, startedAs: recorded }: ProcessIdentity): boolea
  */
 export function askToStop(identity: ProcessIdentity): boolean {
   if (IS_WINDOWS) return isStopPipe(identity.startedAs) && writeToStopPipe(identity.startedAs)
-  signal(identity, 'SIGTERM')
-  return true
+  return signal(identity, 'SIGTERM')
 }
 
 export function killProcess(identity: ProcessIdentity): void {
   signal(identity, 'SIGKILL')
 }
 
-function signal(identity: ProcessIdentity, name: NodeJS.Signals): void {
+/** @returns whether the signal was sent. */
+function signal(identity: ProcessIdentity, name: NodeJS.Signals): boolean {
   // Checked right before the signal, as the pid may belong to another process by now.
-  if (!isRunning(identity)) return
+  if (isSameProcess(identity) !== true) return false
   try {
-    process.kill(identity.pid, name)
+    return process.kill(identity.pid, name)
   } catch (error) {
     // The process ended in between.
     if (systemCode(error) !== 'ESRCH') throw error
-  }
-}
-
-function pidExists(pid: number): boolean {
-  try {
-    process.kill(pid, 0)
-    return true
-  } catch (error) {
-    // The process exists, but belongs to another user.
-    return systemCode(error) === 'EPERM'
+    return false
   }
 }
 
 /** @returns `ENDED` if the process has ended but its parent has not noticed; undefined if unknown. */
 function startedAs(pid: number, isLocal = false): string | undefined {
-  return process.platform === 'linux' ? startFromProc(pid) : startFromPs(pid, isLocal)
-}
-
-/** @see proc_pid_stat(5): state is field 3, starttime field 22; the name, field 2, may contain ')'. */
-function startFromProc(pid: number): string | undefined {
-  const stat = contents(`/proc/${pid}/stat`)
-  if (stat === undefined) return undefined
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  if (fields[0] === 'Z' || fields[0] === 'X') return ENDED
-  return `${contents('/proc/sys/kernel/random/boot_id')?.trim() ?? ''}:${fields[19]}`
+  return process.platform === 'linux' ? startOf(pid) : startFromPs(pid, isLocal)
 }
 
 /** @param isLocal Whether to use the user's time zone and language, which may change at any time. */
@@ -130,12 +117,4 @@ function startFromPs(pid: number, isLocal: boolean): string | undefined {
   if (state === undefined) return undefined
   if (state.startsWith('Z')) return ENDED
   return isLocal ? time : IN_UTC + time
-}
-
-function contents(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8')
-  } catch {
-    return undefined
-  }
 }

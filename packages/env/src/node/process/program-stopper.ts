@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { readdirSync, readlinkSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { factsOf } from './proc-files'
 import { HAS_PROCESS_GROUPS, killWindowsTree } from './process-tree'
 
 export interface KillOptions {
@@ -96,18 +97,10 @@ function membersOf(group: number | undefined): number[] {
   return pids.filter((pid) => groupOf(pid) === group)
 }
 
-/**
- * @returns undefined for a process that has ended, and on systems without /proc.
- * @see proc_pid_stat(5): the state is field 3, the group field 5.
- */
+/** @returns undefined for a process that has ended, and on systems without /proc. */
 function groupOf(pid: number | 'self'): number | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
-    const [state, , group] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    return state === 'Z' || state === 'X' ? undefined : Number(group)
-  } catch {
-    return undefined
-  }
+  const facts = factsOf(pid)
+  return facts?.hasEnded === false ? facts.group : undefined
 }
 
 /** @returns the name of a process's descriptor 3, the same in all that have inherited it. */

@@ -1,4 +1,5 @@
 import type { ErrorDescription } from '../../jobs/job-errors'
+import type { SharedLock } from '../file-lock/lock-guards'
 
 /** The messages between `ThreadWorkers` and `worker-thread.ts`. */
 
@@ -16,6 +17,8 @@ export interface ThreadData {
 export interface ThreadRequest {
   readonly id: number
   readonly job: unknown
+  /** The locks that the process can lose while the job runs. */
+  readonly locks: readonly SharedLock[]
 }
 
 /** A message for the running job. */

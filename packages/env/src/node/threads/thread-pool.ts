@@ -1,6 +1,7 @@
 import { performance } from 'node:perf_hooks'
 import { DiskPace } from '../../ports/disk-pace'
 import { ThreadShare } from '../../thread-share'
+import { IS_WINDOWS } from '../platform'
 import { findThreadsLeft, type ReadText, readText } from '../process/control-groups'
 
 /**
@@ -19,7 +20,7 @@ const ALLOWED_SHARE = 1 / 4
 /** Gives the pool the size for a node, unless the user has set one. Call it before any use. */
 export function enlargeThreadPool(): void {
   // On Windows, libuv does not see changes of the environment.
-  if (process.platform === 'win32') return
+  if (IS_WINDOWS) return
   process.env.UV_THREADPOOL_SIZE ||= String(nodeThreads(readText, process.arch.includes('64')))
 }
 

@@ -11,6 +11,8 @@ import type {
   Workers,
 } from '../../ports/workers'
 import { startBuiltIn } from '../assets/built-in'
+import type { NodeDisk } from '../disk/node-disk'
+import type { LockGuards } from '../file-lock/lock-guards'
 import type { ThreadData, ThreadMessage, ThreadReply, ThreadRequest } from './thread-messages'
 
 /** The compiled module that every thread starts with. */
@@ -30,7 +32,8 @@ export class ThreadWorkers implements Workers {
 
   start(entry: WorkerEntry): WorkerHandle {
     if (entry.module.endsWith('.ts')) return this.inline.start(entry)
-    return new JobQueue(new ThreadRunner(entry), this.ports.timers)
+    const { guards } = this.ports.disk as Partial<NodeDisk>
+    return new JobQueue(new ThreadRunner(entry, guards), this.ports.timers)
   }
 
   allocate(bytes: number): Uint8Array {
@@ -51,12 +54,15 @@ class ThreadRunner implements JobRunner {
   private lastId = 0
   private readonly cancelledId = new Int32Array(new SharedArrayBuffer(4))
 
-  constructor(private readonly entry: WorkerEntry) {}
+  constructor(
+    private readonly entry: WorkerEntry,
+    private readonly guards: LockGuards | undefined,
+  ) {}
 
   perform(job: unknown, { transfer = [], onProgress, onStart }: JobOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       this.lastId += 1
-      const request: ThreadRequest = { id: this.lastId, job }
+      const request: ThreadRequest = { id: this.lastId, job, locks: this.guards?.share() ?? [] }
       try {
         this.thread ??= this.startThread()
         this.thread.postMessage(request, [...transfer])

@@ -64,8 +64,9 @@ function post(reply: ThreadReply): void {
 /** The running job, by its id. */
 const running = new Map<number, ThreadContext>()
 
-async function perform({ id, job }: ThreadRequest): Promise<void> {
+async function perform({ id, job, locks }: ThreadRequest): Promise<void> {
   try {
+    disk.guards.adopt(locks)
     const context = new ThreadContext(id)
     running.set(id, context)
     if (context.cancelled) throw canceledError()

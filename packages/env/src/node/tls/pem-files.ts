@@ -1,4 +1,5 @@
 import { readFile, stat } from 'node:fs/promises'
+import { IS_WINDOWS } from '../platform'
 import { pemText, readCertificateBlocks, readPrivateKey } from './pem'
 
 /** The largest bundles of CAs have a quarter of this size. */
@@ -27,7 +28,7 @@ export async function readKeyFile(path: string): Promise<string> {
   const { bytes, mode } = await readSmall(path)
   readPrivateKey(bytes, path)
   // Windows reports the same mode for all files.
-  if (process.platform !== 'win32' && (mode & READABLE_BY_ALL) !== 0) {
+  if (!IS_WINDOWS && (mode & READABLE_BY_ALL) !== 0) {
     throw new Error(`every user of this machine can read the key ${path}; type: chmod o-r ${path}`)
   }
   return pemText(bytes)

@@ -1,4 +1,6 @@
 import { spawnSync } from 'node:child_process'
+import { readdirSync, rmSync } from 'node:fs'
+import { testIf } from '../../../../../test/needs'
 import type { ThreadWorkers as Compiled } from '../../../dist/node/threads/thread-workers'
 import {
   NodeClock,
@@ -8,6 +10,7 @@ import {
   temporaryDirectory,
   type WorkerHandle,
 } from '../../../src'
+import { acquireLockFile } from '../../../src/node/file-lock/lock-file'
 import { jobs, workersConformance } from '../../conformance/workers-conformance'
 
 /** Threads load compiled code: `npm run build` comes first. */
@@ -41,6 +44,32 @@ describe('thread workers', () => {
   })
 
   afterEach(() => handle.close())
+
+  // Elsewhere the system's lock refuses the second process.
+  testIf(process.platform === 'linux', 'a lock that can be lost')(
+    'thread workers: another process has taken the lock: a job changes no file',
+    async () => {
+      const directory = await makeTemporary()
+      const write = (name: string) =>
+        handle.run({ type: 'writeFile', path: `${directory}/${name}`, bytes: [1] })
+      const { PATH } = process.env
+      // The owner finds no program flock, and makes no beats, as at a breakpoint.
+      process.env.PATH = ''
+      const idle = setInterval(() => {}, 2 ** 30).unref()
+      const timer = jest.spyOn(globalThis, 'setInterval').mockReturnValue(idle)
+      const first = await ports.disk.lock(`${directory}/LOCK`).finally(() => {
+        timer.mockRestore()
+        process.env.PATH = PATH
+      })
+      await write('table-1')
+      rmSync(`${directory}/LOCK`)
+      await write('table-2')
+      const second = await acquireLockFile(`${directory}/LOCK`, { beatMs: 1, silenceMs: 3 })
+      await expect(write('table-3')).rejects.toMatchObject({ code: 'ELOCKED' })
+      await Promise.all([first.release(), second.release()])
+      expect(readdirSync(directory).sort()).toEqual(['table-1', 'table-2'])
+    },
+  )
 
   it('thread workers: a busy job: the event loop continues, and cancel is seen', async () => {
     const begun: unknown[] = []

@@ -133,9 +133,11 @@ export class TableSet {
       const path = `${directory}/${name}`
       const number = tableNumberOf(name) ?? valueFileNumberOf(name)
       if (number === undefined || named.has(path)) continue
+      // The number is not used again. The job that wrote the file may belong to a paused owner,
+      // which deletes its output by name when it continues.
+      this.nextNumber = Math.max(this.nextNumber, number + 1)
       if (missing === undefined) await disk.unlink(path)
       else {
-        this.nextNumber = Math.max(this.nextNumber, number + 1)
         const what = 'a file that is not in the manifest was left alone, as another is missing'
         logger.warn(what, { path, missing })
       }
