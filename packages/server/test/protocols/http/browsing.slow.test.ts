@@ -241,7 +241,7 @@ describe('http: browsing', () => {
       expect(slow.missing).toEqual([])
       expect(slow.requests).toContainEqual(expect.objectContaining({ node: first, key: 'h' }))
       expect(slow.requests).toContainEqual(expect.objectContaining({ node: second, key: 'a/x' }))
-      await cluster.run(cluster.stop(0))
+      cluster.kill(0)
       expect((await send('GET /v1/slow-requests')).missing).toEqual([first])
     } finally {
       await cluster.close()
