@@ -103,6 +103,8 @@ describe('read-only node', () => {
       for (const line of writes) {
         expect([line, await ask(line)]).toEqual([line, new Error(READONLY)])
       }
+      for (const line of ['MULTI', "EVAL redis.call('del','k') 0", 'EXISTS k']) await ask(line)
+      expect(await ask('EXEC')).toEqual([new Error(READONLY), 1])
       expect(String(await ask('GET k'))).toBe('v')
       expect(String(await ask('MGET k'))).toBe('v')
       expect(await ask('TOUCH k')).toBe(1)

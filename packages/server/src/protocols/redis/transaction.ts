@@ -9,6 +9,7 @@ import {
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
+import { READ_ONLY_ERROR } from '../../services/keys/guards'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
 import type { Command, MultiKeyOperation } from './command'
@@ -359,6 +360,8 @@ function parseOperation(
   try {
     return operationOf(command, session, args)!
   } catch (error) {
+    // A replica of Redis, too, refuses only the script that writes.
+    if (error === READ_ONLY_ERROR) return replyErrorOf(READ_ONLY_ERROR)
     return isCommandError(error) ? error : abort(error)
   }
 }
