@@ -10,7 +10,7 @@ import { keyIn } from './services'
  * @throws as `checkRequest`; HttpProblem 403; as `keyIn`.
  */
 export function guardRoute(exchange: Exchange, need: Need, use: KeyUse = useOf(need)): void {
-  exchange.require(use, exchange.login.isUnchecked ? undefined : grantCheckOf(exchange, need))
+  exchange.guard(use, exchange.login.isUnchecked ? undefined : grantCheckOf(exchange, need))
 }
 
 function useOf(need: Need): KeyUse {

@@ -101,13 +101,13 @@ export class Exchange {
    * Passes the request through `checkRequest`. If the caller's permissions change, `checkGrant` runs
    * again before the next part of the body is taken or the next part of the answer is sent.
    */
-  require(use: KeyUse, checkGrant: (() => void) | undefined): void {
+  guard(use: KeyUse, checkGrant: (() => void) | undefined): void {
     checkRequest(this.node, use, this.keyspace, checkGrant)
     if (checkGrant !== undefined) this.checks.push(checkGrant)
   }
 
   /**
-   * Checks that the keyspace is not dropped, and repeats the checks of `require` if the permissions
+   * Checks that the keyspace is not dropped, and repeats the checks of `guard` if the permissions
    * have changed since. @throws what a check throws.
    */
   checkAgain(): void {

@@ -79,7 +79,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       if (exchange.span !== undefined) for (const { key } of operations) exchange.span.carry(key)
       const changes = operations.some((each) => each.do !== 'get')
       if (changes) checkNotReadOnlyToken(exchange)
-      exchange.require(changes ? 'write' : 'read', () => {
+      exchange.guard(changes ? 'write' : 'read', () => {
         for (const { key, next } of operations) {
           exchange.login.checkKey(next === undefined ? 'read' : 'write', exchange.what, key)
         }

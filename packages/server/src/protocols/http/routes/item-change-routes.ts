@@ -44,7 +44,7 @@ export function itemChangeRoutes(services: HttpServices, redis: RespGateway): re
       const { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
       const steps = parseSteps(body)
       const commands = new ItemCommands(redis, key)
-      exchange.require('read', () => {
+      exchange.guard('read', () => {
         const { login, keyspace, what } = exchange
         if (steps.some(({ expected }) => expected !== undefined)) login.checkKey('read', what, key)
         commands.check(steps, login, keyspace)

@@ -172,7 +172,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     const when = conditionOf(exchange.header('if-match'), exchange.header('if-none-match'))
     // The outcome shows whether the key has a value, and which version.
     if (when !== undefined) {
-      exchange.require('write', () =>
+      exchange.guard('write', () =>
         exchange.login.checkKey('read', `${exchange.what} with a condition`, key),
       )
     }

@@ -93,7 +93,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
           : { key: keyspace.wholeKey(key) },
       )
       const filter = readableFilter(asked, login, what)
-      exchange.require('read', () => {
+      exchange.guard('read', () => {
         const names = 'key' in filter ? [filter.key] : prefixesOf(filter)
         const lost = names.find((name) => !login.permissions.mayRead(name))
         if (lost !== undefined) throw login.refuse('read', what, lost)
