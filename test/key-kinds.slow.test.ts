@@ -94,7 +94,7 @@ async function redisOf({ cluster }: Site) {
   return (...words: (string | Buffer)[]) => cluster.run(redis.ask(...words))
 }
 
-async function failureOf(site: Site, call: Promise<unknown>): Promise<CassioError | undefined> {
+function failureOf(site: Site, call: Promise<unknown>): Promise<CassioError | undefined> {
   return site.run(
     call.then(
       () => undefined,
@@ -118,19 +118,16 @@ describe('kinds of keys', () => {
     expect(found).toEqual(byKind((kind) => kind.scans))
   })
 
-  test('scans within MULTI, of keys that it has written', async () => {
+  test('scans within a script, of keys that the script has written', async () => {
     await using site = await Site.start(1, OPTIONS)
     const redis = await redisOf(site)
-    const counts = await tryKinds(async (kind) => {
-      // Clients cannot name colocated keys.
-      if (kind.tables !== undefined) return 0
-      await redis('MULTI')
-      await redis('DBSIZE')
-      await redis('SET', sampleKey(kind), VALUE)
-      await redis('DBSIZE')
-      const [before, , after] = (await redis('EXEC')) as number[]
-      return after! - before!
-    })
+    const script = `local before = redis.call('DBSIZE')
+      redis.call('SET', KEYS[1], ARGV[1])
+      return redis.call('DBSIZE') - before`
+    // Clients cannot name colocated keys.
+    const counts = await tryKinds(async (kind) =>
+      kind.tables === undefined ? redis('EVAL', script, '1', sampleKey(kind), VALUE) : 0,
+    )
     expect(counts).toEqual(byKind((kind) => Number(kind.scans === 'all')))
   })
 
