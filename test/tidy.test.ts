@@ -183,7 +183,7 @@ const PURE = [
   'packages/storage/src/table/table-index.ts',
   'packages/server/src/protocols/http/exchange/conditions.ts',
   'packages/server/src/protocols/http/exchange/credentials.ts',
-  'packages/server/src/protocols/http/exchange/other-sites.ts',
+  'packages/server/src/protocols/http/exchange/cross-site.ts',
   'packages/server/src/protocols/http/files/file-headers.ts',
   'packages/server/src/protocols/http/health.ts',
   'packages/server/src/protocols/http/exchange/media-types.ts',

@@ -1,19 +1,19 @@
 import { ElementSession } from '../../../packages/server/src/replication/headers/element-session'
 import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/home/outside-replicas'
 import { PlainGuard } from '../../../packages/server/src/replication/paxos/home/plain-guard'
-import { TurnQueue } from '../../../packages/server/src/replication/paxos/proposer/turn-queue'
+import { ContendedLockQueue } from '../../../packages/server/src/replication/paxos/proposer/contended-lock-queue'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { TripTimes } from '../../../packages/server/src/replication/paxos/steps/trip-times'
 import { TransactionCoordinator } from '../../../packages/server/src/replication/transactions/transaction-coordinator'
 import {
   type AwayTransaction,
-  AwayTransactions,
-} from '../../../packages/server/src/services/keys/away-transactions'
+  ForwardedTransactions,
+} from '../../../packages/server/src/services/keys/forwarded-transactions'
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const HOME = ['packages/server/test/replication/paxos/home']
 const WIDE_HOME = ['packages/server/test/replication/paxos/home/wide-home']
-const TURNS = ['packages/server/test/replication/paxos/proposer/turns']
+const TURNS = ['packages/server/test/replication/paxos/proposer/contended-key-locks']
 
 /** The three rules of `paxos/home/home.ts`, each left out. */
 export const withoutRule: Readonly<Record<1 | 2 | 3, PlantedBug['plant']>> = {
@@ -84,14 +84,14 @@ export const HOME_BUGS: readonly PlantedBug[] = [
     name: 'a turn on contended keys is never given back',
     suites: TURNS,
     tests: 'many commit',
-    plant: () => replace(TurnQueue, 'end', () => async () => null),
+    plant: () => replace(ContendedLockQueue, 'end', () => async () => null),
   },
   {
     rig: 'tests',
     name: 'a turn on contended keys is kept while its transaction waits for another',
     suites: TURNS,
     tests: 'declares',
-    plant: () => replace(TransactionCoordinator, 'needsOtherTurn', () => () => false),
+    plant: () => replace(TransactionCoordinator, 'needsOtherContendedLock', () => () => false),
   },
   {
     rig: 'tests',
@@ -100,10 +100,10 @@ export const HOME_BUGS: readonly PlantedBug[] = [
     tests: 'the leader declines',
     plant: () =>
       replace(
-        AwayTransactions,
+        ForwardedTransactions,
         'run',
         (run) =>
-          function (this: AwayTransactions, away: AwayTransaction<unknown>) {
+          function (this: ForwardedTransactions, away: AwayTransaction<unknown>) {
             return run.call(this, { ...away, runHere: (untilMs: number) => away.runHere(untilMs) })
           },
       ),

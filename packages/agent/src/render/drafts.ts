@@ -8,13 +8,13 @@ import {
   type TraitField,
   withHealthOnly,
 } from './data'
-import type { Draft, Obstacle } from './rollout'
+import type { Draft, RenderBlocker } from './rollout'
 import { Incomplete, type Sources } from './sources'
 import type { Template } from './template'
 import { newTraits, reportingTraits, TRAIT_FIELDS, withoutNewTraits } from './traits'
 
 /** An obstacle of the kind 'incomplete' has the error of a mirror that has failed. */
-export interface RenderFailure extends Obstacle {
+export interface RenderFailure extends RenderBlocker {
   readonly failure?: Error | undefined
 }
 

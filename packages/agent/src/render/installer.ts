@@ -1,6 +1,6 @@
 import type { ConfigFiles } from '@cassiopeia/env'
 import type { Program } from './program'
-import type { Obstacle } from './rollout'
+import type { RenderBlocker } from './rollout'
 import type { Change, Origin, Target } from './target'
 import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
 
@@ -37,7 +37,7 @@ export class Installer {
   ) {}
 
   /** @returns what has failed. @throws the system's error; call `finish` before the next change. */
-  async install(text: string, origin: Origin): Promise<Obstacle | undefined> {
+  async install(text: string, origin: Origin): Promise<RenderBlocker | undefined> {
     const { target, program } = this
     const [hadFile, probeFailure] = await Promise.all([target.prepare(text), program.probe()])
     const change: Change = {
@@ -54,10 +54,10 @@ export class Installer {
   }
 
   /** Completes the change that has begun, if there is one. @returns what has failed. */
-  async finish(): Promise<Obstacle | undefined> {
+  async finish(): Promise<RenderBlocker | undefined> {
     const { target } = this
     const { change } = target.state
-    let failure: Obstacle | undefined
+    let failure: RenderBlocker | undefined
     if (change?.step === 'checking') {
       await target.restore(change.hadFile)
       await target.save({ change: undefined })
@@ -69,13 +69,13 @@ export class Installer {
   }
 
   /** Repeats a reload that has failed. */
-  async reloadAgain(): Promise<Obstacle | undefined> {
+  async reloadAgain(): Promise<RenderBlocker | undefined> {
     const failure = await this.program.reload()
     if (failure === undefined) await this.target.save({ owesReload: false })
     return failure
   }
 
-  private async checkInPlace(change: Change): Promise<Obstacle | undefined> {
+  private async checkInPlace(change: Change): Promise<RenderBlocker | undefined> {
     const { target } = this
     await target.save({ change })
     const backup = change.hadFile ? target.oldPath : undefined
@@ -90,7 +90,7 @@ export class Installer {
     }
   }
 
-  private async reload(change: Change): Promise<Obstacle | undefined> {
+  private async reload(change: Change): Promise<RenderBlocker | undefined> {
     const { target, program } = this
     try {
       await target.advance()
@@ -122,7 +122,7 @@ export class Installer {
     await this.target.save({ change: undefined, owesReload: failure !== undefined })
   }
 
-  private verdictOn({ origin }: Change, { message }: Obstacle): Verdict | undefined {
+  private verdictOn({ origin }: Change, { message }: RenderBlocker): Verdict | undefined {
     const { good } = this.target.state
     if (good?.template !== origin.template) return undefined
     const all = [...valueChanges(new Map(origin.data), new Map(good.data))]

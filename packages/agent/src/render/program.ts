@@ -1,6 +1,6 @@
 import { type ConfigFiles, type Ports, type ProbeResult, type Probes, sleep } from '@cassiopeia/env'
 import { formatDuration } from '@cassiopeia/protocol'
-import type { Obstacle } from './rollout'
+import type { RenderBlocker } from './rollout'
 import type { FileSettings } from './settings'
 
 export interface RenderPorts
@@ -32,12 +32,12 @@ export class Program {
     return check !== undefined && !/\$\{?FILE\b|%FILE%/.test(check)
   }
 
-  async check(path: string): Promise<Obstacle | undefined> {
+  async check(path: string): Promise<RenderBlocker | undefined> {
     const { check, timeoutMs } = this.settings
     return check === undefined ? undefined : this.run('check', check, path, timeoutMs)
   }
 
-  async reload(): Promise<Obstacle | undefined> {
+  async reload(): Promise<RenderBlocker | undefined> {
     const { run, signal, timeoutMs } = this.settings
     if (run !== undefined) return this.run('reload', run, this.path, timeoutMs)
     try {
@@ -49,7 +49,7 @@ export class Program {
   }
 
   /** Probes for `probeMs`. The program may be down at first, but not at the end. */
-  async observe(): Promise<Obstacle | undefined> {
+  async observe(): Promise<RenderBlocker | undefined> {
     if (this.settings.probe === undefined) return undefined
     const { clock, timers } = this.ports
     const endMs = clock.monotonicMs() + this.settings.probeMs
@@ -64,7 +64,7 @@ export class Program {
     }
   }
 
-  async probe(): Promise<Obstacle | undefined> {
+  async probe(): Promise<RenderBlocker | undefined> {
     const { probe: url } = this.settings
     if (url === undefined) return undefined
     if (url.startsWith('run:')) return this.run('probe', url.slice(4), this.path, PROBE_TIMEOUT_MS)
@@ -80,7 +80,7 @@ export class Program {
     command: string,
     path: string,
     timeoutMs: number,
-  ): Promise<Obstacle | undefined> {
+  ): Promise<RenderBlocker | undefined> {
     const options = { environment: { FILE: path }, leavesChildren: kind === 'reload' }
     const attempt = (signal: AbortSignal) => this.ports.probes.run(command, signal, options)
     const result = await this.withTimeout(timeoutMs, attempt)

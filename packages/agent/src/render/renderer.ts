@@ -6,7 +6,7 @@ import { makeDraft, makeHealthDraft, type RenderFailure } from './drafts'
 import { FileGuard, LOOK_MS } from './file-guard'
 import { Installer } from './installer'
 import { Program, type RenderPorts } from './program'
-import { Debouncer, type Draft, isDraft, type Obstacle, RECHECK_MS, Rollout } from './rollout'
+import { Debouncer, type Draft, isDraft, RECHECK_MS, type RenderBlocker, Rollout } from './rollout'
 import type { FileSettings } from './settings'
 import { type SourceMirror, Sources } from './sources'
 import { Target } from './target'
@@ -45,13 +45,13 @@ export interface RendererOptions {
 export type RenderEvent =
   | { readonly type: 'written'; readonly bytes: number }
   | { readonly type: 'current' }
-  | ({ readonly type: 'kept' } & Obstacle)
+  | ({ readonly type: 'kept' } & RenderBlocker)
 
 export interface FileStatus {
   readonly name: string
   readonly file: string
   /** Why the file does not have the current data. Absent if it does. */
-  readonly obstacle?: Obstacle
+  readonly obstacle?: RenderBlocker
   /** How often the file was replaced since the start, and how often that has failed. */
   readonly written: number
   readonly failed: number
@@ -78,7 +78,9 @@ export class Renderer {
   private counts: Pick<FileStatus, 'written' | 'failed' | 'writtenAtMs'> = { written: 0, failed: 0 }
   private reported = ''
   private retryAtMs = 0
-  private reloadFailure: { readonly obstacle: Obstacle; readonly retryAtMs: number } | undefined
+  private reloadFailure:
+    | { readonly obstacle: RenderBlocker; readonly retryAtMs: number }
+    | undefined
   private needsFinish = true
   private isClosed = false
   private running: Promise<unknown> = Promise.resolve()
@@ -276,7 +278,7 @@ export class Renderer {
     return failure ?? (await this.reloadIfOwed()) ?? decision.obstacle
   }
 
-  private async put({ text, data }: Draft, present?: string): Promise<Obstacle | undefined> {
+  private async put({ text, data }: Draft, present?: string): Promise<RenderBlocker | undefined> {
     const { ports } = this.options
     const { template } = this
     const before = new Map(this.target.state.good?.data)
@@ -306,7 +308,7 @@ export class Renderer {
     return undefined
   }
 
-  private async reloadIfOwed(): Promise<Obstacle | undefined> {
+  private async reloadIfOwed(): Promise<RenderBlocker | undefined> {
     const { clock } = this.options.ports
     if (!this.target.state.owesReload) return undefined
     if (clock.monotonicMs() >= (this.reloadFailure?.retryAtMs ?? 0)) {
@@ -320,7 +322,7 @@ export class Renderer {
   }
 
   /** A change may be half done, and an unchecked file must not wait for the next pass. */
-  private async failedToWrite({ message }: Error): Promise<Obstacle> {
+  private async failedToWrite({ message }: Error): Promise<RenderBlocker> {
     this.debouncer.taken()
     this.rollout.dueMs = undefined
     this.needsFinish = true
@@ -329,7 +331,7 @@ export class Renderer {
     return this.countFailure({ kind: 'write', message: `it cannot be written: ${message}` })
   }
 
-  private countFailure(failure: Obstacle): Obstacle {
+  private countFailure(failure: RenderBlocker): RenderBlocker {
     this.counts = { ...this.counts, failed: this.counts.failed + 1 }
     return failure
   }
@@ -358,6 +360,6 @@ export class Renderer {
   }
 }
 
-function withoutFailure({ failure: _, ...obstacle }: RenderFailure): Obstacle {
+function withoutFailure({ failure: _, ...obstacle }: RenderFailure): RenderBlocker {
   return obstacle
 }

@@ -50,7 +50,7 @@ export const OBSTACLES = [
 ] as const
 
 /** Why the file does not have the current data. */
-export interface Obstacle {
+export interface RenderBlocker {
   readonly kind: (typeof OBSTACLES)[number]
   readonly message: string
   /** Comes from the command that has failed. */
@@ -65,9 +65,9 @@ export interface Draft {
 }
 
 export interface RolloutInput {
-  readonly full: Draft | Obstacle
+  readonly full: Draft | RenderBlocker
   /** Absent until there has been a good file. */
-  readonly health: Draft | Obstacle | undefined
+  readonly health: Draft | RenderBlocker | undefined
   /** The text of the file; undefined if there is no file. */
   readonly present: string | undefined
   readonly good: Data
@@ -79,7 +79,7 @@ export interface Decision {
   /** The draft to make the good file. Its text may be the present one. */
   readonly draft?: Draft | undefined
   /** The obstacle that stops the full draft. */
-  readonly obstacle?: Obstacle
+  readonly obstacle?: RenderBlocker
 }
 
 export interface RolloutOptions {
@@ -89,12 +89,12 @@ export interface RolloutOptions {
 }
 
 interface Failure {
-  readonly obstacle: Obstacle
+  readonly obstacle: RenderBlocker
   readonly pauseMs: number
   readonly untilMs: number
 }
 
-export function isDraft(each: Draft | Obstacle | undefined): each is Draft {
+export function isDraft(each: Draft | RenderBlocker | undefined): each is Draft {
   return each !== undefined && 'text' in each
 }
 
@@ -150,7 +150,7 @@ export class Rollout {
   }
 
   /** Records that a text could not be put into use. It is tried again after a pause. */
-  failed(text: string, obstacle: Obstacle, nowMs: number): void {
+  failed(text: string, obstacle: RenderBlocker, nowMs: number): void {
     const before = this.failures.get(text)?.pauseMs
     const pauseMs = before === undefined ? RECHECK_MS : Math.min(before * 2, RETRY_MS_MAX)
     this.failures.setNewest(text, { obstacle, pauseMs, untilMs: nowMs + pauseMs })
@@ -177,7 +177,7 @@ export class Rollout {
     this.shrunkSinceMs = new Map(all.map((source) => [source, since.get(source) ?? nowMs]))
   }
 
-  private gate(draft: Draft, facts: RolloutInput, nowMs: number): Obstacle | undefined {
+  private gate(draft: Draft, facts: RolloutInput, nowMs: number): RenderBlocker | undefined {
     const failure = this.failures.get(draft.text)
     const recentFailure =
       failure !== undefined && nowMs < failure.untilMs ? failure.obstacle : undefined
@@ -189,7 +189,7 @@ export class Rollout {
     { data }: Draft,
     { good }: RolloutInput,
     nowMs: number,
-  ): Obstacle | undefined {
+  ): RenderBlocker | undefined {
     const shrunk = shrinkages(data, good).find(({ source }) => !this.mayShrink(source, nowMs))
     if (shrunk === undefined) return undefined
     const [kind, name] = partsOf(shrunk.source)
@@ -201,7 +201,7 @@ export class Rollout {
   }
 }
 
-function verdictOn({ data }: Draft, { verdicts, good }: RolloutInput): Obstacle | undefined {
+function verdictOn({ data }: Draft, { verdicts, good }: RolloutInput): RenderBlocker | undefined {
   const verdict = findVerdict(verdicts, data, good)
   if (verdict === undefined) return undefined
   const keys = verdict.changes.slice(0, 3).map(([key]) => quoted(key))

@@ -75,11 +75,11 @@ export interface Mode {
   /** Whatever the cluster has stays as it is. */
   readonly onlyMissing: boolean
   /** Present in a test of a backup. */
-  readonly trial?: Trial | undefined
+  readonly trial?: TestRestore | undefined
 }
 
 /** A test restores into a node that has neither the secret nor the bucket of the saved cluster. */
-export interface Trial {
+export interface TestRestore {
   /** Gets the record of the copy of each file in place. The file is not written. */
   onFileInPlace(copy: Buffer | undefined): void
 }

@@ -17,7 +17,7 @@ const PARTIAL_KEPT_MS = 3_600_000
  */
 const FULL_KEPT_MS = 2 * 3_600_000
 
-export interface Situation {
+export interface StartFacts {
   /** The restores that the cluster knows. */
   readonly known: RestoreAnswer
   /** The hash of this run's request. */
@@ -42,7 +42,7 @@ export type Start =
  * Decides how a run begins. Pure.
  * @throws CassioError CASSIO_REFUSED.
  */
-export function chooseStart({ known, request, isFull, isOnce, hasData }: Situation): Start {
+export function chooseStart({ known, request, isFull, isOnce, hasData }: StartFacts): Start {
   const record = isFull ? known.fullRestore : known.partialRestore
   if (isOnce && record?.isEnded === true) return { do: 'nothing', ended: record }
   if (record?.isEnded === false) {

@@ -17,7 +17,7 @@ type Cluster = Pick<ClusterMap, 'scheme'> & {
 }
 type Saved = Pick<Keyspace, 'name' | 'replicationFactor' | 'scheme'>
 
-export interface Fit {
+export interface ReplicaFit {
   readonly saved: Saved
   readonly replicas: Replicas
   /** False if the cluster cannot have the saved replicas. `replicas` is then a proposal. */
@@ -36,7 +36,7 @@ export function fitReplicas(
   keyspaces: readonly Saved[],
   cluster: Cluster,
   given: DatacenterNames = new Map(),
-): Fit[] {
+): ReplicaFit[] {
   const guessed = guessNames(keyspaces, cluster, given)
   return keyspaces.map((saved) => {
     const { scheme, replicationFactor } = saved

@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import type { PointName } from '../repository/names'
 import type { Changes } from './changes'
-import type { Fit } from './fit-replicas'
+import type { ReplicaFit } from './fit-replicas'
 import type { LineFacts } from './propose-line'
 
 /**
@@ -29,7 +29,7 @@ export type Proposal =
   /** The point lacks keyspaces that earlier ones have. The proposal is to restore the rest. */
   | { readonly about: 'lacking'; readonly keyspaces: readonly LackingKeyspace[] }
   /** The cluster cannot have the saved replicas of these keyspaces. */
-  | { readonly about: 'replicas'; readonly fits: readonly Fit[] }
+  | { readonly about: 'replicas'; readonly fits: readonly ReplicaFit[] }
 
 /** A point, with the value of `--cluster` that chooses its line. */
 export interface LabeledPoint extends PointName {

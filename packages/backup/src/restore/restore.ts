@@ -12,7 +12,13 @@ import {
 import type { Scratch } from '../cells/scratch'
 import { controlOf } from '../common/control'
 import type { SavedPoint } from '../repository/saved-point'
-import { type Changes, changesAnything, noChanges, replacesAnything, type Trial } from './changes'
+import {
+  type Changes,
+  changesAnything,
+  noChanges,
+  replacesAnything,
+  type TestRestore,
+} from './changes'
 import {
   type Caller,
   checkGrants,
@@ -86,7 +92,7 @@ export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isH
   readonly skipsUsers?: boolean | undefined
   readonly skipsFences?: boolean | undefined
   readonly ignoresSpace?: boolean | undefined
-  readonly trial?: Trial | undefined
+  readonly trial?: TestRestore | undefined
   /** Decides whether to go on. It is called only if there is something to decide. */
   confirm(plan: RestorePlan): Promise<boolean>
   /** Called when the point is open. @param done How much an earlier run has restored, if any. */

@@ -12,7 +12,7 @@ import {
 } from '@cassiopeia/protocol'
 import { FenceWriter } from '../contents/fence-writer'
 import type { Counts } from './changes'
-import { checkNames, checkReplicas, type Fit, fitReplicas } from './fit-replicas'
+import { checkNames, checkReplicas, fitReplicas, type ReplicaFit } from './fit-replicas'
 import { LeaseGuard } from './lease-guard'
 import { creationOf, type KeyspaceChoice, type KeyspacesMark, type Route } from './plan-keyspaces'
 import type { Target } from './target'
@@ -55,7 +55,7 @@ export class RestoredKeyspaces {
   /** By the ids in the point. */
   readonly all: Map<number, Destination> = new Map()
   /** The replicas of the missing keyspaces, unless the user has chosen them. */
-  readonly fits: readonly Fit[]
+  readonly fits: readonly ReplicaFit[]
 
   /** @param serving The cluster's keyspaces. */
   constructor(

@@ -36,7 +36,7 @@ import type { LiveCluster } from './live-cluster'
  */
 
 /** The facts about a point that the cluster's history lacks. */
-export interface Evidence {
+export interface PointFacts {
   /** Undefined if it cannot be read. */
   readonly manifest: Pick<Manifest, 'lineage'> | undefined
   /** Whether the history lacks the point that the manifest names as `lastNoted`. */
@@ -49,7 +49,7 @@ export interface Evidence {
  * Pure. A point without a lineage could not be noted: it is from 0.4.0, from below the feature
  * level, or from a cluster with full disks. Its cluster goes on with it.
  */
-export function isInOwnPast({ manifest, followsUnknown, isReported }: Evidence): boolean {
+export function isInOwnPast({ manifest, followsUnknown, isReported }: PointFacts): boolean {
   return manifest === undefined ? isReported : manifest.lineage === undefined && !followsUnknown
 }
 

@@ -145,7 +145,7 @@ export type WriteMode = (typeof WriteMode)[keyof typeof WriteMode]
 
 /**
  * WRITE_ACK: u32 slot, u32 sequence, u8 outcome. After `dominated` follows the newer stamp, after
- * `fenced` the stamp that the write must exceed.
+ * `belowRepairCutoff` the stamp that the write must exceed.
  *
  * READ_ACK: u32 slot, u32 sequence, u8 outcome. After `cell` follows the cell, after `vote` the 28
  * bytes of `writeVote`.
@@ -184,7 +184,7 @@ export const ReplicaOutcome = Object.freeze({
    * The stamp is not above the partition's repair cutoff: replicas are comparing versions this old,
    * or have found them equal, so none may be added.
    */
-  fenced: 136,
+  belowRepairCutoff: 136,
   /**
    * A SERIAL operation on the key is in progress. Only writes with stamps above its ballot, which
    * follows, are accepted.

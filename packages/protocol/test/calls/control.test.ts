@@ -62,7 +62,7 @@ describe('control', () => {
       'storage',
       'diskFull',
       'damaged',
-      'fenced',
+      'belowRepairCutoff',
       'promised',
       'hides',
       'lost',

@@ -274,7 +274,7 @@ export class NodeCalls {
       serial.forwarder.runOnce({
         method: 'transaction',
         params: { ...(params as object), ...forwarded },
-        visit: { keys, level, deadlineMs: untilMs },
+        homeRequest: { keys, level, deadlineMs: untilMs },
         bytes,
       }) as Promise<TransactionAnswer> | undefined
     const run: TransactionCoordinator['run'] = (program, keys, untilMs, given) =>
@@ -346,8 +346,8 @@ export class NodeCalls {
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
     if (method === 'at-home') return this.atHome(from, params, deadlineMs)
-    const ofTurns = serial.home?.turns.answer(from, method, params)
-    if (ofTurns !== undefined) return ofTurns
+    const ofContendedLocks = serial.home?.contendedLocks.answer(from, method, params)
+    if (ofContendedLocks !== undefined) return ofContendedLocks
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'states') return this.parts.gossip.states()
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)

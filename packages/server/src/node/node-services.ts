@@ -33,7 +33,7 @@ import { LeftoverWatch } from '../services/compat/leftover-watch'
 import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
 import { AssembledValues } from '../services/keys/assembled-values'
-import { AssemblyTurns } from '../services/keys/assembly-turns'
+import { AssemblyQueue } from '../services/keys/assembly-queue'
 import { clientBudgets } from '../services/keys/client-budgets'
 import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-reader'
 import { KeyService } from '../services/keys/key-service'
@@ -285,7 +285,7 @@ function connectKeyServices(
     keys: keyService,
     bytesMax: valueBytesMax(ValueKind.dataType, settings.valueBytesMax),
     budget: new RequestBudget(assemblyBytes, ports.timers, nowMs),
-    turns: new AssemblyTurns(ports.timers, nowMs),
+    assemblyQueue: new AssemblyQueue(ports.timers, nowMs),
     kept: keepsValues ? new AssembledValues(assemblyBytes) : undefined,
   })
   const watches = openWatches(parts, coordinator.reads, collections, membership)
@@ -445,7 +445,7 @@ function hasStarted({ stamper, time }: NodeParts, { membership, gossipService }:
   if (view === undefined) return membership.isBlocked
   if (unreadiness(view, stamper) !== undefined) return false
   if (view.everyone.every((seat) => view.isLive(seat))) return true
-  return gossipService.mutualUse.reason(view, time.nowMs) === undefined
+  return gossipService.peerReadiness.reason(view, time.nowMs) === undefined
 }
 
 /** Loads the code for SQL when it is first used, which on many nodes is never. */

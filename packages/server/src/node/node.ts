@@ -204,11 +204,11 @@ export class Node implements AcceptorOwner, MembershipOwner {
   unreadiness(level?: ConsistencyLevel): string | undefined {
     if (this.isStopping) return 'the node is stopping'
     const { view } = this.membership
-    const { mutualUse } = this.services.gossipService
+    const { peerReadiness } = this.services.gossipService
     return (
       unreadiness(view, this.parts.stamper, level) ??
       replacementReason(view!) ??
-      mutualUse.reason(view, this.parts.time.nowMs)
+      peerReadiness.reason(view, this.parts.time.nowMs)
     )
   }
 

@@ -47,10 +47,10 @@ export interface DryRun {
   /** Whether a row may have had a unique value only for a moment. No claim checks such a value. */
   readonly hasPassingValues: boolean
   /** If set, the run has no result, and must be repeated once it has this. */
-  readonly lacks?: Lack
+  readonly lacks?: MissingReads
 }
 
-export interface Lack {
+export interface MissingReads {
   /** Keys to read as corrections. */
   readonly names: readonly string[]
   /** The view must be current up to this time. */

@@ -13,9 +13,9 @@ import { holderIn, ownKindOf } from '../unique/own-keys'
 import type { ViewOwner } from '../view/view'
 import { isByKey } from './by-key'
 import { type Correction, type DryRun, dryRun, type WriteRequest } from './dry-run'
+import { KeyWriteLocks } from './key-write-locks'
 import { formatSeen, NOTHING_SEEN, type SeenToken, seenOf } from './seen'
 import { transactionOf } from './transaction'
-import { Turns } from './turns'
 
 /** The parts of the engine that writes use. */
 export interface WriterOwner
@@ -59,7 +59,7 @@ const USUAL_STALE_MS = 6_000
  */
 export class Writer {
   /** The keys of the writes between steps 2 and 4. */
-  private readonly turns: Turns
+  private readonly keyLocks: KeyWriteLocks
   private running = 0
 
   private readonly trustsKeys: boolean
@@ -67,7 +67,7 @@ export class Writer {
 
   constructor(private readonly owner: WriterOwner) {
     const tuning = tuningOf(owner.ports)
-    this.turns = new Turns(owner.ports)
+    this.keyLocks = new KeyWriteLocks(owner.ports)
     this.trustsKeys = tuning.uses('sql.by-key')
     this.conflictsWithoutPause = tuning.threshold('sql.conflicts', CONFLICTS_WITHOUT_PAUSE, 0)
   }
@@ -105,7 +105,7 @@ export class Writer {
           const isCurrent = currentMs !== undefined
           const trial = isCurrent ? run() : this.runByKeys(statements, request, beganMs, run)
           if (trial === undefined) return undefined
-          endTurn = this.turns.take(trial.touched.map(({ name }) => name))
+          endTurn = this.keyLocks.take(trial.touched.map(({ name }) => name))
           const { view } = statements
           const names = trial.lacks?.names ?? trial.touched.map(({ name }) => name)
           const viewStamps = names.map((name) => view.lastStampOf(name))
@@ -128,7 +128,7 @@ export class Writer {
         runs += 1
         if (names.length === 0) return { results, seen: formatSeen(NOTHING_SEEN), runs }
         if (endTurn === undefined) {
-          passOn = await this.turns.untilFree(names, deadline.endMs)
+          passOn = await this.keyLocks.untilFree(names, deadline.endMs)
           if (passOn !== undefined) continue
           throw timeoutError('it has waited for other writes of the same rows')
         }
@@ -197,7 +197,7 @@ export class Writer {
   ): Promise<SeenToken | undefined> {
     const { store, ports } = this.owner
     invariant(
-      touched.every(({ name }) => this.turns.has(name)),
+      touched.every(({ name }) => this.keyLocks.has(name)),
       'a write commits in its turn',
     )
     const writeId = touched.length > 1 ? ports.random.bytes(WRITE_ID_BYTES).toString('hex') : ''

@@ -1,11 +1,11 @@
 import {
-  type Fit,
   isGivenUp,
   type LabeledPoint,
   type LackingKeyspace,
   type LineFacts,
   type PointName,
   type Proposal,
+  type ReplicaFit,
   type Replicas,
 } from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
@@ -184,7 +184,7 @@ function earliestOf(keyspaces: readonly LackingKeyspace[]): PointName {
   return keyspaces.map(({ earlier }) => earlier).sort((a, b) => a.takenAtMs - b.takenAtMs)[0]!
 }
 
-function renderFit({ saved: { name, scheme, replicationFactor }, replicas }: Fit): string {
+function renderFit({ saved: { name, scheme, replicationFactor }, replicas }: ReplicaFit): string {
   const had = scheme ? describeScheme(scheme) : counted(replicationFactor, 'replica')
   return `${name} had ${had}; proposed: ${renderReplicas(replicas)}`
 }

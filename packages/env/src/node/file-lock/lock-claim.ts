@@ -1,7 +1,7 @@
 /**
  * The text that a process writes into a lock file: its pid; on Linux the boot id and start time,
  * which identify the process even if its pid is used again; and `ID,SCOPE,HOST`. The id names its
- * sign of life (`sign-of-life.ts`). The scope says among which processes the pid is unique. The
+ * sign of life (`lock-heartbeat.ts`). The scope says among which processes the pid is unique. The
  * host is for people.
  *
  * Earlier releases wrote only an id as the third word, and read only the first two.

@@ -6,7 +6,7 @@
  * needs a second lock of the same kind. So if several processes find the same dead owner, one of
  * them replaces it and the others are refused.
  *
- * An owner's sign of life (`sign-of-life.ts`) shows whether it is alive, also to other containers
+ * An owner's sign of life (`lock-heartbeat.ts`) shows whether it is alive, also to other containers
  * and hosts. Owners of earlier releases have no such sign; only their pid is checked.
  *
  * A cleanup job may delete the lock file of a live owner. So a process acquires the lock in four
@@ -34,19 +34,19 @@ import { systemCode } from '../../system-error'
 import { renameFile } from '../disk/held-files'
 import { PRIVATE_FILE } from '../disk/private-files'
 import { type Claim, claimFor, isInPidScope, parseClaim, runsHere } from './lock-claim'
-import { readIfExists, removeIfExists } from './shared-files'
 import {
   BEAT_TIMES,
   type BeatTimes,
   claimsToOwn,
   isAbandoned,
   isStrayLock,
+  LockHeartbeat,
   removeSign,
-  SignOfLife,
   showsLife,
   signId,
   signPath,
-} from './sign-of-life'
+} from './lock-heartbeat'
+import { readIfExists, removeIfExists } from './shared-files'
 
 /**
  * A process that replaces a dead owner's file may die, too, and its lock must then be replaced in
@@ -96,7 +96,7 @@ export async function acquireLockFile(path: string, times = BEAT_TIMES): Promise
   const id = `${lockName(path)}-${randomUUID()}`
   const claim = await claimFor(id)
   // The sign comes before the claim, because other processes that read the claim look for the sign.
-  const sign = await SignOfLife.show(dirname(path), id, claim, times)
+  const sign = await LockHeartbeat.show(dirname(path), id, claim, times)
   const claimant = new Claimant(claim, id, times)
   try {
     await claimant.take(path)
@@ -127,7 +127,7 @@ class LockFile implements FileLock {
   constructor(
     readonly files: LockFiles,
     private readonly claimant: Claimant,
-    private readonly sign: SignOfLife,
+    private readonly sign: LockHeartbeat,
     { beatMs }: BeatTimes,
   ) {
     this.path = files.path

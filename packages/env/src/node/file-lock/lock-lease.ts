@@ -2,7 +2,7 @@
  * Keeps a paused owner from writing after another process has taken its lock.
  *
  * Without a lock of the system, others cannot tell a paused owner from a dead one. They replace it
- * when its counter (`sign-of-life.ts`) has not changed for `silenceMs`. So the owner calls `check`
+ * when its counter (`lock-heartbeat.ts`) has not changed for `silenceMs`. So the owner calls `check`
  * before and after each change of a file:
  *
  * - While its beats have followed each other within half of that time, and the last one is as

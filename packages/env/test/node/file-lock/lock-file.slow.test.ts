@@ -17,7 +17,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { byTier } from '../../../../../test/tiers'
 import { NodeDisk } from '../../../src'
 import { acquireLockFile } from '../../../src/node/file-lock/lock-file'
-import { isAbandoned, signPath } from '../../../src/node/file-lock/sign-of-life'
+import { isAbandoned, signPath } from '../../../src/node/file-lock/lock-heartbeat'
 
 const directories: string[] = []
 

@@ -19,7 +19,7 @@ import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import type { EndpointState } from './endpoint-state'
 import { GossipCore } from './gossip-core'
-import { MutualUse } from './mutual-use'
+import { PeerReadiness } from './peer-readiness'
 import { RestingLinks } from './resting-links'
 import { SeatCounters } from './seat-counters'
 import {
@@ -111,7 +111,7 @@ export interface GossipServiceParts {
  *   that is used below `FeatureLevel.seatGossip`;
  * - `SeatCounters` replaces that exchange by one message with a counter for each seat;
  * - `RestingLinks` closes the links that are not needed;
- * - `MutualUse` decides when a node that has started is ready.
+ * - `PeerReadiness` decides when a node that has started is ready.
  *
  * A silent peer is declared dead in three steps:
  *
@@ -126,7 +126,7 @@ export class GossipService {
   private timer: Timer | undefined
   /** Peers that were logged as not answering. */
   private readonly hanging = new Set<PeerLink>()
-  readonly mutualUse = new MutualUse()
+  readonly peerReadiness = new PeerReadiness()
   private isLeaving = false
   private latestLoad: NodeLoad | undefined
   private loadedMs = 0
@@ -177,7 +177,7 @@ export class GossipService {
     this.links.setView(view)
     this.setClockPeers(view)
     for (const { id } of map.removed) this.parts.core.forget(id)
-    this.mutualUse.begin(this.parts.ports.time.nowMs)
+    this.peerReadiness.begin(this.parts.ports.time.nowMs)
   }
 
   /** Members whose links rest send no clocks, and their last reports would count for ever. */
@@ -229,7 +229,7 @@ export class GossipService {
     if (reading !== undefined) {
       if (!peer?.isResting) clocks.onPeerClocks(address, reading, this.sentAt(sender, monotonicMs))
       const listed = Array.isArray(uses) ? uses : undefined
-      this.mutualUse.onReport(nodeId, heartbeat === undefined ? listed : usesSeat(heartbeat))
+      this.peerReadiness.onReport(nodeId, heartbeat === undefined ? listed : usesSeat(heartbeat))
     }
     if (core.stateOf(nodeId)?.generation !== before) this.clearSuspicion(nodeId)
     if (peer?.isUsable === true && leaving === true) peer.isLeaving = true

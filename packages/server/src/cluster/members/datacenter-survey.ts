@@ -8,7 +8,7 @@ import { fieldsOf, PeerInterface } from '../topology/peer-interface'
 import { type PlanFacts, stillAnswers } from './plan/plan-input'
 
 /** One datacentre as one node sees it. */
-export interface Sighting {
+export interface DatacenterObservation {
   readonly datacenter: string
   /** The addresses of its live members. */
   readonly live: readonly string[]
@@ -19,7 +19,7 @@ export interface Sighting {
 }
 
 /** Announces that the member with this seat is about to take over the map of this epoch. */
-export interface Candidacy {
+export interface TakeoverClaim {
   readonly seat: number
   readonly epoch: number
 }
@@ -29,14 +29,14 @@ export interface SurveyAnswer {
   readonly epoch: number
   readonly datacenter: string
   readonly isLeader: boolean
-  readonly sightings: readonly Sighting[]
+  readonly sightings: readonly DatacenterObservation[]
   /** The seats that have announced a `Takeover` of its map; its own only until that has ended. */
   readonly candidates: readonly number[]
 }
 
 /** The call that a member serves for the node that plans a change. */
 export interface SurveyPeer {
-  look(call: Candidacy | null): Promise<SurveyAnswer>
+  look(call: TakeoverClaim | null): Promise<SurveyAnswer>
 }
 
 /** A member that has not answered within this time is left out. */
@@ -82,7 +82,7 @@ export class DatacenterSurvey implements SurveyPeer {
   }
 
   /** The answers of this node and of all live members that answer in time. Never rejects. */
-  async askAll(view: ClusterView, candidacy: Candidacy | null = null): Promise<SurveyAnswer[]> {
+  async askAll(view: ClusterView, candidacy: TakeoverClaim | null = null): Promise<SurveyAnswer[]> {
     const asked = view.everyone
       .filter((seat) => view.isLive(seat))
       .map((seat) =>
@@ -93,29 +93,31 @@ export class DatacenterSurvey implements SurveyPeer {
   }
 
   /** Only this node forgets its candidacy. Others learn that from its answers. */
-  withdraw({ seat }: Candidacy): void {
+  withdraw({ seat }: TakeoverClaim): void {
     this.candidacies.delete(seat)
   }
 
-  async look(candidacy: Candidacy | null): Promise<SurveyAnswer> {
+  async look(candidacy: TakeoverClaim | null): Promise<SurveyAnswer> {
     const { membership, time } = this.parts
     const { view } = membership
     if (view === undefined) throw membership.notFormed()
     if (candidacy?.seat !== undefined) this.candidacies.set(candidacy.seat, candidacy.epoch)
     const nameOf = (seat: number) => view.memberAt(seat)!.datacenter
-    const sightings = [...new Set(view.everyone.map(nameOf))].map((datacenter): Sighting => {
-      const seats = view.everyone.filter((seat) => nameOf(seat) === datacenter)
-      const live = seats.filter((seat) => view.isLive(seat))
-      const roundTripMs = Math.min(...live.map((seat) => view.peers[seat]?.latencyMs || Infinity))
-      const silentMs =
-        time.nowMs - Math.max(...seats.map((seat) => this.heardMs[seat] ?? -Infinity))
-      return {
-        datacenter,
-        live: live.map((seat) => view.addressOf(seat)),
-        ...(Number.isFinite(roundTripMs) && { roundTripMs }),
-        ...(Number.isFinite(silentMs) && { silentMs }),
-      }
-    })
+    const sightings = [...new Set(view.everyone.map(nameOf))].map(
+      (datacenter): DatacenterObservation => {
+        const seats = view.everyone.filter((seat) => nameOf(seat) === datacenter)
+        const live = seats.filter((seat) => view.isLive(seat))
+        const roundTripMs = Math.min(...live.map((seat) => view.peers[seat]?.latencyMs || Infinity))
+        const silentMs =
+          time.nowMs - Math.max(...seats.map((seat) => this.heardMs[seat] ?? -Infinity))
+        return {
+          datacenter,
+          live: live.map((seat) => view.addressOf(seat)),
+          ...(Number.isFinite(roundTripMs) && { roundTripMs }),
+          ...(Number.isFinite(silentMs) && { silentMs }),
+        }
+      },
+    )
     const { isLeader } = membership.changes.authority
     const { epoch } = membership.latest!
     const candidates = [...this.candidacies].flatMap(([seat, from]) => (from < epoch ? [] : [seat]))
@@ -154,7 +156,7 @@ export function refuseAnswering(answers: readonly SurveyAnswer[], lost: readonly
   }
 }
 
-function sightingsOf(answers: readonly SurveyAnswer[], name: string): Sighting[] {
+function sightingsOf(answers: readonly SurveyAnswer[], name: string): DatacenterObservation[] {
   return answers.flatMap(({ sightings }) => sightings.filter((each) => each.datacenter === name))
 }
 

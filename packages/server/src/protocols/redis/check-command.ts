@@ -4,9 +4,14 @@ import type { KeyNeed, Need } from '../../cluster/access/needs/need'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { checkRequest, type KeyUse } from '../../services/keys/guards'
 import type { Caller, CommandSpec } from './command'
-import { type Demand, demandsOf, isAllowed, rowOf } from './demands'
 import { ReplyError } from './protocol/reply'
 import { isEventChannel } from './pubsub/channel-access'
+import {
+  isAllowed,
+  type RequiredPermission,
+  requiredPermissions,
+  rowOf,
+} from './required-permissions'
 
 const KEYS = 'access one of the keys used as arguments'
 const CHANNELS = 'access one of the channels used as arguments'
@@ -47,10 +52,10 @@ export function checkCommand(
 ): void {
   if (login.isUnchecked) return
   let row: string
-  let demands: readonly Demand[]
+  let demands: readonly RequiredPermission[]
   try {
     row = rowOf(spec, args)
-    demands = demandsOf(row, spec, args)
+    demands = requiredPermissions(row, spec, args)
   } catch (error) {
     // The root user is checked only for the audit log. It gets the command's own error.
     if (login.permissions.isRoot) return
@@ -90,8 +95,8 @@ export function firstUnmet(
   spec: CommandSpec,
   args: readonly Buffer[],
   keyspace: ClientKeyspace,
-): Demand | undefined {
-  return demandsOf(rowOf(spec, args), spec, args).find(
+): RequiredPermission | undefined {
+  return requiredPermissions(rowOf(spec, args), spec, args).find(
     (each) => !isAllowed(each, permissions, keyspace),
   )
 }
@@ -108,7 +113,7 @@ function noPermission(refusal: CassioError, action: string): Error {
   return new ReplyError(text, code)
 }
 
-function channelNeed(use: Demand['of'], channel: Buffer): Need {
+function channelNeed(use: RequiredPermission['of'], channel: Buffer): Need {
   if (!isEventChannel(channel)) return 'channel'
   return use === 'publish' ? 'root' : 'read'
 }

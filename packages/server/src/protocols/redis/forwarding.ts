@@ -107,15 +107,17 @@ export function forward(
     ...forwarded,
   }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
-  const visit = { keys, keyspaceId: keyspace?.id, level, deadlineMs }
-  return gateway.forwarder.runOnce({ method: 'resp', params, visit, bytes })?.then((given) => {
-    const { replies, messages, changed } = parseAnswer(given, commands.length)
-    for (const key of changed) gateway.waiters.wake(key)
-    for (const [channel, message] of messages) void gateway.publish(channel, message)
-    return replies?.map((reply) =>
-      Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
-    )
-  })
+  const homeRequest = { keys, keyspaceId: keyspace?.id, level, deadlineMs }
+  return gateway.forwarder
+    .runOnce({ method: 'resp', params, homeRequest, bytes })
+    ?.then((given) => {
+      const { replies, messages, changed } = parseAnswer(given, commands.length)
+      for (const key of changed) gateway.waiters.wake(key)
+      for (const [channel, message] of messages) void gateway.publish(channel, message)
+      return replies?.map((reply) =>
+        Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
+      )
+    })
 }
 
 export function forwardedBytes(parts: readonly Buffer[]): number {

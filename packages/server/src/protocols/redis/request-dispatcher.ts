@@ -14,8 +14,8 @@ import type { RequestReader } from './protocol/request-reader'
 import type { ReplyWriter } from './reply-writer'
 import type { RespGateway } from './resp-gateway'
 import type { RespSession } from './resp-session'
+import { SessionAdmission, takesTurn } from './session-admission'
 import type { SessionLogin } from './session-login'
-import { SessionTurn, takesTurn } from './session-turn'
 import { findSubcommand } from './subcommands'
 import type { Transaction } from './transaction'
 import { wholeRequest, withWholeKeys } from './whole-keys'
@@ -64,7 +64,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private readonly gateway: RespGateway
   private readonly auth: SessionLogin
   private readonly writer: ReplyWriter
-  private readonly turn: SessionTurn
+  private readonly admission: SessionAdmission
   /** Whether the request that waits for its turn has been counted for its user's rate. */
   private isCounted = false
 
@@ -82,7 +82,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.writer = session.writer
     this.keys = new KeyRequests(this, this.writer.order, this.gateway)
     this.chains = new ChangeChains(session)
-    this.turn = new SessionTurn(this.gateway, serve)
+    this.admission = new SessionAdmission(this.gateway, serve)
   }
 
   /** @returns whether the request has begun. If not, the caller tries again later. */
@@ -92,7 +92,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     if (keyspace.id !== 0) session.select(keyspace)
     const name = this.takesPlainRequests ? plainNameOf(reader) : undefined
     if (name !== undefined) {
-      if (!this.turn.allows()) return false
+      if (!this.admission.allows()) return false
       const begun = keyspace.id === 0 ? this.beginPlain(name, reader) : this.beginInKeyspace(name)
       if (begun !== BeginResult.no) {
         session.lastCommand = name
@@ -184,9 +184,9 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
       ? login.quota?.admitRequest(login, !NEVER_REFUSED.has(found.spec.name))
       : undefined
     const needsTurn = excess === undefined && spec !== undefined && takesTurn(spec)
-    this.isCounted = needsTurn && !this.turn.allows(spec)
+    this.isCounted = needsTurn && !this.admission.allows(spec)
     if (this.isCounted) return false
-    const refusal = this.turn.takeRefusal(spec) ?? excess
+    const refusal = this.admission.takeRefusal(spec) ?? excess
     if (refusal !== undefined || found instanceof Error) session.transaction?.abort()
     const number = order.begin(hash, reader.bytes)
     if (found instanceof Error) {
@@ -230,7 +230,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private get takesPlainRequests(): boolean {
     const isSpecial = this.session.transaction !== undefined || this.session.subscriptions > 0
     const isRated = this.auth.login.quota?.limits.requestsPerSecond !== undefined
-    const mayBegin = this.auth.isAuthorized && !this.turn.isRefused && !isRated
+    const mayBegin = this.auth.isAuthorized && !this.admission.isRefused && !isRated
     return mayBegin && !isSpecial && this.gateway.usesPlainRequests
   }
 

@@ -411,7 +411,10 @@ const REFUSALS: Readonly<Record<number, readonly [ErrorCode, string]>> = Object.
   [ReplicaOutcome.storage]: ['CASSIO_STORAGE', "the replica's disk has failed"],
   [ReplicaOutcome.diskFull]: ['CASSIO_DISK_FULL', "the replica's disk is full"],
   [ReplicaOutcome.damaged]: ['CASSIO_CORRUPT', 'the replica has a damaged block there'],
-  [ReplicaOutcome.fenced]: ['CASSIO_STAMP_OLD', 'the replicas take no more writes this old'],
+  [ReplicaOutcome.belowRepairCutoff]: [
+    'CASSIO_STAMP_OLD',
+    'the replicas take no more writes this old',
+  ],
 })
 
 /** Describes a replica's refusal, or its silence (`undefined`), as the cause of an error. */

@@ -65,7 +65,7 @@ const OVERDUE_MS = 1_000
 const CARRIES_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
   ReplicaOutcome.dominated,
   ReplicaOutcome.serialStands,
-  ReplicaOutcome.fenced,
+  ReplicaOutcome.belowRepairCutoff,
   ReplicaOutcome.promised,
 ])
 

@@ -150,7 +150,7 @@ export class WriteCore {
   /**
    * Ignores an answer that is repeated, or was not asked for.
    * @param newest Contains a stamp at offset `newestAt`. With `dominated` and `serialStands` it is
-   * that of the newer version, with `fenced` that of the repair cutoff, and with `promised` the
+   * that of the newer version, with `belowRepairCutoff` that of the repair cutoff, and with `promised` the
    * ballot.
    */
   onOutcome(replica: number, outcome: ReplicaOutcome, newest?: Buffer, newestAt = 0): WriteStep {
@@ -181,7 +181,10 @@ export class WriteCore {
     if (outcome === ReplicaOutcome.dominated || outcome === ReplicaOutcome.serialStands) {
       this.noteNewer(newest, newestAt)
       this.dominated = true
-    } else if (outcome === ReplicaOutcome.fenced || outcome === ReplicaOutcome.promised) {
+    } else if (
+      outcome === ReplicaOutcome.belowRepairCutoff ||
+      outcome === ReplicaOutcome.promised
+    ) {
       this.noteNewer(newest, newestAt)
       this.isBelowCutoff = true
     } else if (outcome === ReplicaOutcome.staleMap) {
@@ -249,7 +252,7 @@ export class WriteCore {
   wantsHint(replica: number): boolean {
     if (this.isHeldBy(replica)) return false
     const outcome = this.outcomes[replica]!
-    return outcome !== ReplicaOutcome.fenced && outcome !== ReplicaOutcome.invalid
+    return outcome !== ReplicaOutcome.belowRepairCutoff && outcome !== ReplicaOutcome.invalid
   }
 
   /** Returns a replica's answer, for an error's causes. Undefined if it has given none. */

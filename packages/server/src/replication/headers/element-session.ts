@@ -22,7 +22,7 @@ import { type Lineage, OpenCollection } from './open-collection'
 import { nameIn } from './own-cells'
 
 /** This node's memory of a generation. */
-export interface Remembered {
+export interface CachedGeneration {
   /** A quorum has the cells of all changes up to this stamp. */
   readonly written: StampText
   /** Each of these elements is decided, and at least as new as `written`. */
@@ -36,7 +36,7 @@ export interface SessionHost extends ScanPorts {
   /** See `LISTED_BYTES_MAX`. */
   readonly listedBytesMax: number
   sourceOf(generation: Generation, level: ConsistencyCode): CellSource
-  remembered(key: Buffer, header: Header): Remembered
+  remembered(key: Buffer, header: Header): CachedGeneration
   /** See `proven-header.ts`. */
   isProven(key: Buffer, header: Header): Promise<boolean>
   /** Returns a generation that has no cells, in the partition of a key. */
@@ -63,7 +63,7 @@ const NO_TAG = NO_STAMP.slice(momentOf(NO_STAMP).length)
 
 interface Source {
   readonly reader: ElementReader
-  readonly remembered: Remembered
+  readonly remembered: CachedGeneration
 }
 
 /**

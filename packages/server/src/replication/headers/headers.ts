@@ -37,8 +37,8 @@ import type { LocalReplica, PlacedCell } from '../replica/local-replica'
 import { MUTATION_BYTES_MAX, type PartitionAccess } from '../replica/slice'
 import type { CellSource } from './element-reader'
 import {
+  type CachedGeneration,
   ElementSession,
-  type Remembered,
   type SessionHost,
   type SessionMode,
 } from './element-session'
@@ -247,7 +247,7 @@ export class Headers implements SessionHost {
     return isProven(store, { key, header, partition, provenMs: local.cutoffs.provenOf(partition) })
   }
 
-  remembered(key: Buffer, header: Header): Remembered {
+  remembered(key: Buffer, header: Header): CachedGeneration {
     const { generation } = header.fields
     // A sole replica has all cells at hand.
     const { written, known } = this.isAlone(this.partitionOf(generation))

@@ -329,7 +329,7 @@ export function isSettling(outcome: number): boolean {
     case ReplicaOutcome.dominated:
     case ReplicaOutcome.serialStands:
     case ReplicaOutcome.proven:
-    case ReplicaOutcome.fenced:
+    case ReplicaOutcome.belowRepairCutoff:
     case ReplicaOutcome.invalid:
       return true
     default:

@@ -15,18 +15,18 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { Home, Place, Visit } from './home/home'
-import { changedIn, type ForwardedMethod, type Luggage } from './home/home-call'
+import type { Home, HomeRequest, HomeScope } from './home/home'
+import { type CarriedCells, changedIn, type ForwardedMethod } from './home/home-call'
 
 /** A client's call that another node may carry out. */
 export interface ForwardedCall {
   readonly method: ForwardedMethod | 'lease-at-home'
   readonly params: object
-  readonly visit: Visit<unknown>
+  readonly homeRequest: HomeRequest<unknown>
   /** Roughly the size of the values in `params`. */
   readonly bytes: number
-  /** Set if an atomic call leaves for the home: see `Home.visit`. */
-  readonly luggage?: Luggage
+  /** Set if an atomic call leaves for the home: see `Home.runFromOutside`. */
+  readonly carried?: CarriedCells
   readonly isRead?: boolean
 }
 
@@ -85,19 +85,19 @@ export class Forwarder {
    * @returns undefined if this node should carry the call out. Nothing was sent then.
    */
   forward(call: ForwardedCall): Promise<Outcome> | undefined {
-    const { method, params, visit, bytes, luggage } = call
+    const { method, params, homeRequest, bytes, carried } = call
     if (method === 'lease-at-home') {
-      const replica = this.homeReplicaOf(visit.keys[0]!)
+      const replica = this.homeReplicaOf(homeRequest.keys[0]!)
       return replica && this.askNamed(replica, call, params)
     }
     if (method === 'serial') {
-      const leader = this.leaderOf(visit.keys[0]!)
+      const leader = this.leaderOf(homeRequest.keys[0]!)
       // `Home.send` has its own limit.
-      const fits = luggage !== undefined || bytes === 0 || leader?.hasBudgetFor(bytes) === true
+      const fits = carried !== undefined || bytes === 0 || leader?.hasBudgetFor(bytes) === true
       return leader && fits ? this.askUntilSilent(leader, call) : undefined
     }
-    const leader = this.parts.home()?.leaderFor(visit.keys)
-    const node = this.passesOn ? (leader ?? this.meetingNodeFor(visit)) : undefined
+    const leader = this.parts.home()?.leaderFor(homeRequest.keys)
+    const node = this.passesOn ? (leader ?? this.meetingNodeFor(homeRequest)) : undefined
     if (node === undefined || !runsForwardedCommands(node)) return undefined
     if (!node.hasBudgetFor(bytes) || this.leftMs(call) < 1) return undefined
     return this.askOnce(node, call, leader !== undefined)
@@ -157,10 +157,10 @@ export class Forwarder {
    * Returns the node that carries out changes of contended keys for all nodes. Undefined if it is
    * this one. It lies in the home of the lowest key.
    */
-  meetingNodeFor(place: Place): PeerLink | undefined {
+  meetingNodeFor(scope: HomeScope): PeerLink | undefined {
     const { view } = this
     if (view === undefined) return undefined
-    const scheme = this.parts.home()?.schemeOf(place)
+    const scheme = this.parts.home()?.schemeOf(scope)
     const first = view.peers.findIndex(
       (peer, seat) =>
         isHomeIn(scheme, view.datacenterOf(seat)) &&
@@ -200,7 +200,7 @@ export class Forwarder {
           const error = mayBeDone ? errorOfRepeat(outcome.error) : outcome.error
           return error.applied === 'unknown' ? { ...outcome, is: 'unknown', error } : outcome
         }
-        if (call.visit.deadlineMs - beganMs < ASKED_MS_MIN) {
+        if (call.homeRequest.deadlineMs - beganMs < ASKED_MS_MIN) {
           const { message, applied } = outcome.error
           const error = new CassioError('CASSIO_TIMEOUT', message, { applied })
           return { ...outcome, error, mayRunHere: false }
@@ -215,13 +215,13 @@ export class Forwarder {
   /** Gives a node half of the remaining time, so that the other half is left for a repeat. */
   private async askNamed(node: PeerLink, call: ForwardedCall, params: object): Promise<Outcome> {
     const { calls, time, ports } = this.parts
-    const { method, luggage, bytes } = call
-    const givenMs = Math.max(1, (call.visit.deadlineMs - time.nowMs) / 2)
+    const { method, carried, bytes } = call
+    const givenMs = Math.max(1, (call.homeRequest.deadlineMs - time.nowMs) / 2)
     const endMs = time.nowMs + givenMs
     try {
-      const answer = await (luggage === undefined
+      const answer = await (carried === undefined
         ? calls.call(node, method, params, givenMs)
-        : this.parts.home()!.send(node, { ...luggage, method: 'serial', params }, bytes, endMs))
+        : this.parts.home()!.send(node, { ...carried, method: 'serial', params }, bytes, endMs))
       return { is: 'done', answer }
     } catch (thrown) {
       const error = thrown as CassioError
@@ -240,17 +240,18 @@ export class Forwarder {
 
   /** Gives a node all of the remaining time, because the call cannot be repeated. */
   private async askOnce(node: PeerLink, call: ForwardedCall, isLeader: boolean): Promise<Outcome> {
-    const { params, visit, bytes } = call
+    const { params, homeRequest, bytes } = call
     const method = call.method as ForwardedMethod
     const home = this.parts.home()
     const send = () => this.parts.calls.call(node, method, params, Math.max(1, this.leftMs(call)))
     try {
       // Even if all known keys are at home, a script may change others that are not.
-      const answer = await (home !== undefined && (isLeader || home.isAnyAway(visit))
-        ? home.visit(visit, (luggage) =>
-            home.send(node, { ...luggage, method, params }, bytes, visit.deadlineMs),
+      const answer = await (home !== undefined && (isLeader || home.isAnyAway(homeRequest))
+        ? home.runFromOutside(homeRequest, (carried) =>
+            home.send(node, { ...carried, method, params }, bytes, homeRequest.deadlineMs),
           )
-        : (home?.run({ ...visit, changedBy: changedIn, mayRunElsewhere: true }, send) ?? send()))
+        : (home?.run({ ...homeRequest, changedBy: changedIn, mayRunElsewhere: true }, send) ??
+          send()))
       return { is: 'done', answer }
     } catch (thrown) {
       const error = thrown as CassioError
@@ -266,8 +267,8 @@ export class Forwarder {
     }
   }
 
-  private leftMs({ visit }: ForwardedCall): number {
-    return visit.deadlineMs - this.parts.time.refresh()
+  private leftMs({ homeRequest }: ForwardedCall): number {
+    return homeRequest.deadlineMs - this.parts.time.refresh()
   }
 
   /**

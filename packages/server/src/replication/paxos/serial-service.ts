@@ -35,7 +35,7 @@ import { StepService } from './acceptor/step-service'
 import { ContendedKeys } from './common/contended-keys'
 import { type PaxosTuning, paxosTuning } from './common/paxos-tuning'
 import { Forwarder } from './forwarder'
-import type { Home, Visit } from './home/home'
+import type { Home, HomeRequest } from './home/home'
 import { type KeyState, keyStateOf, type Task } from './operations/advance'
 import { awaitReplicas } from './proposer/await-replicas'
 import { type Electorate, type ElectorateParts, electorateOf } from './proposer/electorate'
@@ -189,7 +189,7 @@ export class SerialService {
       soleReplica: (partition) => this.soleReplica(partition),
       isPromised: (key, hash, ballot) =>
         local.promises.of(hash, key)?.ballot.equals(ballot) === true,
-      turns: () => this.home?.turns,
+      contendedLocks: () => this.home?.contendedLocks,
       onRefused: (key) => this.noteContended(key),
       onLocked: (key, lock) => this.onLocked(key, lock),
       onDecided: (key, cell) => this.home?.decided.onDecided(key, cell),
@@ -242,8 +242,8 @@ export class SerialService {
   }
 
   /** Runs work that consists of atomic operations, for a client of this node: see `Home.run`. */
-  runFor<Result>(visit: Visit<Result>, work: () => Promise<Result>): Promise<Result> {
-    return this.home === undefined ? work() : this.home.run(visit, work)
+  runFor<Result>(homeRequest: HomeRequest<Result>, work: () => Promise<Result>): Promise<Result> {
+    return this.home === undefined ? work() : this.home.run(homeRequest, work)
   }
 
   /**
@@ -567,17 +567,17 @@ export class SerialService {
   /** Notes that other nodes have changed a key at the same time. */
   noteContended(key: Buffer): void {
     this.contended.note(keyHash(key, 0, key.length), this.parts.time.nowMs)
-    this.home?.turns.noteContended(key)
+    this.home?.contendedLocks.noteContended(key)
   }
 
-  /** See `SerialCoordinator.shareTurn`. */
-  shareTurn(names: readonly string[]): () => void {
-    return this.coordinator.shareTurn(names)
+  /** See `SerialCoordinator.shareContendedLock`. */
+  shareContendedLock(names: readonly string[]): () => void {
+    return this.coordinator.shareContendedLock(names)
   }
 
-  /** See `SerialCoordinator.lacksTurn`. */
-  lacksTurn(key: Buffer): boolean {
-    return this.coordinator.lacksTurn(key)
+  /** See `SerialCoordinator.lacksContendedLock`. */
+  lacksContendedLock(key: Buffer): boolean {
+    return this.coordinator.lacksContendedLock(key)
   }
 
   isContended(key: Buffer): boolean {

@@ -12,7 +12,7 @@ import {
 } from '@cassiopeia/protocol'
 import { isDeadIn } from '@cassiopeia/storage'
 import type { Participant } from './repair-calls'
-import type { Roster, Work } from './roster'
+import type { RepairContext, Work } from './repair-context'
 
 /** A replica has failed to send cells, or to store them. */
 export class CopyFailure extends Error {
@@ -26,7 +26,7 @@ export class CopyFailure extends Error {
 
 /** Copies cells between the replicas of a session. Its methods throw `CopyFailure`. */
 export class CellCopier {
-  constructor(private readonly roster: Roster) {}
+  constructor(private readonly context: RepairContext) {}
 
   /** Copies the newest versions of keys from one replica to others, unless they are proven. */
   async transfer(
@@ -36,7 +36,7 @@ export class CellCopier {
     keys: readonly Buffer[],
   ): Promise<void> {
     invariant(!to.includes(from), 'no replica copies to itself')
-    const { plan, watch } = this.roster
+    const { plan, watch } = this.context
     if (plan.relays !== undefined) {
       for (let at = 0; at < keys.length; ) {
         const call = { epoch: plan.epoch, partition: work.partition, keys: keys.slice(at) }
@@ -67,9 +67,9 @@ export class CellCopier {
    * @returns whether any replica has stored a cell.
    */
   async restore(work: Work, keys: readonly Buffer[]): Promise<boolean> {
-    const { plan, watch, sizes } = this.roster
+    const { plan, watch, sizes } = this.context
     const { partition, provenMs } = work
-    const replicas = this.roster.replicasOf(work)
+    const replicas = this.context.replicasOf(work)
     let isChanged = false
     for (let at = 0; at < keys.length; ) {
       const answers = await Promise.all(replicas.map((each) => this.fetch(work, each, keys, at)))
@@ -108,7 +108,7 @@ export class CellCopier {
 
   /** A dead cell that is proven is needed only where it deletes a live one. */
   private lacks(version: Buffer | undefined, newest: Buffer): boolean {
-    const { cutoffMs, judgedMs = cutoffMs } = this.roster.limits
+    const { cutoffMs, judgedMs = cutoffMs } = this.context.limits
     if (version !== undefined && reconcile(version, 0, newest, 0) >= 0) return false
     if (!isDeadIn(newest, 0, judgedMs)) return true
     return version !== undefined && !isDeadIn(version, 0, judgedMs)
@@ -121,7 +121,7 @@ export class CellCopier {
     all: readonly Buffer[],
     at: number,
   ): Promise<{ cells: readonly Buffer[]; looked: number }> {
-    const { plan, sizes } = this.roster
+    const { plan, sizes } = this.context
     const keys = all.slice(at, at + sizes.messageKeys)
     const call = { epoch: plan.epoch, partition, keys }
     const { cells, looked } = await blaming(from, from.peer.fetch(call))
@@ -133,7 +133,7 @@ export class CellCopier {
     to: readonly Participant[],
     all: readonly Buffer[],
   ): Promise<void> {
-    const { plan, sizes, watch } = this.roster
+    const { plan, sizes, watch } = this.context
     for (const cells of inBatches(all, sizes.messageBytes)) {
       const call = { epoch: plan.epoch, partition, cells }
       await Promise.all(to.map((each) => blaming(each, each.peer.apply(call))))
@@ -148,7 +148,7 @@ export class CellCopier {
    * read would depend on the replica until the value expires.
    */
   private hasEnded(cell: Buffer): boolean {
-    const { cutoffMs, judgedMs } = this.roster.limits
+    const { cutoffMs, judgedMs } = this.context.limits
     if (judgedMs === undefined || isTombstone(cell, 0)) return false
     return isDeadIn(cell, 0, cutoffMs) && !isDeadIn(cell, 0, judgedMs)
   }

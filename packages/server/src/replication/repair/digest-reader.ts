@@ -1,7 +1,7 @@
 import { invariant, type RepairPage, type RepairPaged } from '@cassiopeia/protocol'
 import { DIGEST_LEAVES, entryKey, PAGE_LEAF_BYTES, splitEntries } from '@cassiopeia/storage'
 import type { Participant } from './repair-calls'
-import { DAMAGED, type Roster, type Work } from './roster'
+import { DAMAGED, type RepairContext, type Work } from './repair-context'
 
 /** The pages that one replica has sent of one partition so far. */
 class Received {
@@ -35,7 +35,7 @@ class Received {
 /** The entries of some consecutive keys of a partition, from each of its replicas. */
 export interface Listing {
   readonly work: Work
-  /** In the order of `Roster.replicasOf`. */
+  /** In the order of `RepairContext.replicasOf`. */
   readonly entries: readonly (readonly Buffer[])[]
 }
 
@@ -53,38 +53,38 @@ export class DigestReader {
 
   /** @param listedLeaves See `RepairPage`. */
   constructor(
-    private readonly roster: Roster,
+    private readonly context: RepairContext,
     private readonly works: readonly Work[],
     private readonly scope: RepairPage['scope'],
     private readonly listedLeaves?: ReadonlyMap<Work, Buffer>,
   ) {
-    this.shares = roster.shares(works)
+    this.shares = context.shares(works)
     for (const work of works) {
       this.received.set(
         work,
-        new Map(roster.replicasOf(work).map((each) => [each, new Received()])),
+        new Map(context.replicasOf(work).map((each) => [each, new Received()])),
       )
     }
   }
 
   /** Reads all pages. A replica that fails blocks the partitions that it has not completed. */
   async run(onListed: (listings: readonly Listing[]) => Promise<void>): Promise<void> {
-    const { roster } = this
+    const { context } = this
     for (;;) {
       const open = [...this.shares.keys()].filter((each) => this.leftOf(each).length > 0)
       if (open.length === 0) return
-      if ((await roster.watch.mayContinue?.()) === false) {
-        for (const work of roster.unblocked(this.works)) {
-          roster.block(work, roster.own, 'the comparison was stopped')
+      if ((await context.watch.mayContinue?.()) === false) {
+        for (const work of context.unblocked(this.works)) {
+          context.block(work, context.own, 'the comparison was stopped')
         }
         return
       }
-      const asked = open.filter((each) => this.waitingBytes(each) < roster.sizes.messageBytes)
+      const asked = open.filter((each) => this.waitingBytes(each) < context.sizes.messageBytes)
       invariant(asked.length > 0, 'the replica that is furthest behind has no waiting entries')
       await Promise.all(
-        asked.map((each) => roster.ask(each, this.leftOf(each), this.readPage.bind(this))),
+        asked.map((each) => context.ask(each, this.leftOf(each), this.readPage.bind(this))),
       )
-      await onListed(roster.unblocked(this.works).flatMap((work) => this.takeListing(work) ?? []))
+      await onListed(context.unblocked(this.works).flatMap((work) => this.takeListing(work) ?? []))
     }
   }
 
@@ -104,7 +104,7 @@ export class DigestReader {
   }
 
   private async readPage(participant: Participant, all: readonly Work[]): Promise<void> {
-    const { roster, scope, listedLeaves } = this
+    const { context, scope, listedLeaves } = this
     // A page salvages all its partitions, or none.
     const isSalvage = all[0]!.salvaged === participant
     const end = all.findIndex(({ salvaged }) => (salvaged === participant) !== isSalvage)
@@ -112,19 +112,19 @@ export class DigestReader {
     invariant(!isSalvage || scope === 'partial', 'only cells above the proof are salvaged')
     const afterKey = this.of(left[0]!, participant).until
     const { parts, until, damaged, cells } = await participant.peer.page({
-      epoch: roster.plan.epoch,
+      epoch: context.plan.epoch,
       partitions: left.map(({ partition }) => partition),
-      ...roster.limits,
+      ...context.limits,
       provenMs: left.map(({ provenMs }) => provenMs),
       scope,
       ...(isSalvage && { isSalvage }),
       ...(afterKey && { afterKey }),
       ...(listedLeaves && { listedLeaves: left.map((work) => listedLeaves.get(work)!) }),
     })
-    roster.watch.onCompared?.(cells)
+    context.watch.onCompared?.(cells)
     parts.forEach((part, i) => {
       const work = left[i]!
-      if (damaged.includes(work.partition)) roster.block(work, participant, DAMAGED)
+      if (damaged.includes(work.partition)) context.block(work, participant, DAMAGED)
       else this.of(work, participant).add(part, i === parts.length - 1 ? until : undefined)
     })
   }
@@ -143,13 +143,13 @@ export class DigestReader {
   }
 
   private leftOf(participant: Participant): Work[] {
-    const mine = this.roster.unblocked(this.shares.get(participant)!)
+    const mine = this.context.unblocked(this.shares.get(participant)!)
     return mine.filter((work) => !this.of(work, participant).isComplete)
   }
 
   private waitingBytes(participant: Participant): number {
     let bytes = 0
-    for (const work of this.roster.unblocked(this.shares.get(participant)!)) {
+    for (const work of this.context.unblocked(this.shares.get(participant)!)) {
       for (const entry of this.of(work, participant).entries) bytes += entry.length
     }
     return bytes

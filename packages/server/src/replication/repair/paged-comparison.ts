@@ -5,7 +5,7 @@ import { CellCopier, CopyFailure } from './cell-copier'
 import { DigestReader, type Listing } from './digest-reader'
 import { judgeKey, type KeyVerdict } from './proof-rule'
 import type { Participant } from './repair-calls'
-import type { Comparison, Roster, Work } from './roster'
+import type { Comparison, RepairContext, Work } from './repair-context'
 
 /** This many copies run at a time. Each has one message in flight. */
 const COPIES_MAX = 8
@@ -39,19 +39,19 @@ export class PagedComparison implements Comparison {
   private readonly differing = new Map<Work, Buffer>()
 
   constructor(
-    private readonly roster: Roster,
+    private readonly context: RepairContext,
     private readonly scope: RepairPage['scope'],
   ) {
-    this.copier = new CellCopier(roster)
+    this.copier = new CellCopier(context)
   }
 
   async compare(works: readonly Work[]): Promise<Work[]> {
-    const { roster, differing } = this
+    const { context, differing } = this
     for (const work of works) work.isCopied = false
-    const reader = new DigestReader(roster, works, this.scope)
+    const reader = new DigestReader(context, works, this.scope)
     await reader.run((listings) => this.settle(listings))
     differing.clear()
-    for (const work of roster.unblocked(works)) {
+    for (const work of context.unblocked(works)) {
       const leaves = reader.differingLeaves(work)
       if (leaves !== undefined) differing.set(work, leaves)
     }
@@ -59,8 +59,8 @@ export class PagedComparison implements Comparison {
   }
 
   mend(): Promise<void> {
-    const { roster, differing } = this
-    const reader = new DigestReader(roster, [...differing.keys()], this.scope, differing)
+    const { context, differing } = this
+    const reader = new DigestReader(context, [...differing.keys()], this.scope, differing)
     return reader.run((listings) => this.settle(listings))
   }
 
@@ -71,8 +71,8 @@ export class PagedComparison implements Comparison {
   }
 
   private copiesFor({ work, entries }: Listing): Copy[] {
-    const { roster } = this
-    const replicas = roster.replicasOf(work)
+    const { context } = this
+    const replicas = context.replicasOf(work)
     const copies: Copy[] = []
     const open = new KeyMap<Copy>()
     const add = (name: string, key: Buffer, route: () => Copy['route']): void => {
@@ -84,7 +84,7 @@ export class PagedComparison implements Comparison {
       }
       copy.keys.push(key)
     }
-    const { isMove, cutoffMs, relays } = roster.plan
+    const { isMove, cutoffMs, relays } = context.plan
     const sites = relays && replicas.map((each) => relays.siteOf(each))
     for (const { key, versions } of byKey(entries)) {
       // A move needs the newest cell everywhere, also if all replicas have one above the cutoff.
@@ -93,7 +93,7 @@ export class PagedComparison implements Comparison {
         work.provenMs,
         isMove ? Number.POSITIVE_INFINITY : cutoffMs,
       )
-      if (verdict?.kind === 'overtaken') roster.watch.onOvertaken?.(1)
+      if (verdict?.kind === 'overtaken') context.watch.onOvertaken?.(1)
       else if (verdict?.kind === 'differs') this.onDiffered(work)
       else if (verdict?.kind === 'lost') add('lost', key, () => undefined)
       const routes = (verdict?.copies ?? []).flatMap((copy) => this.withNeededTargets(work, copy))
@@ -110,16 +110,16 @@ export class PagedComparison implements Comparison {
   /** A salvage copies only to heirs: see `salvage.ts`. */
   private withNeededTargets(work: Work, copy: KeyVerdict['copies'][number]): KeyVerdict['copies'] {
     if (work.salvaged === undefined) return [copy]
-    const { roster } = this
-    const replicas = roster.replicasOf(work)
-    const to = copy.to.filter((i) => roster.plan.relays!.isHeir(work.partition, replicas[i]!))
+    const { context } = this
+    const replicas = context.replicasOf(work)
+    const to = copy.to.filter((i) => context.plan.relays!.isHeir(work.partition, replicas[i]!))
     return to.length === 0 ? [] : [{ from: copy.from, to }]
   }
 
   private async perform({ work, route, keys }: Copy): Promise<void> {
-    const { roster, copier } = this
+    const { context, copier } = this
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-      if (roster.isBlocked(work)) return
+      if (context.isBlocked(work)) return
       try {
         if (route !== undefined) await copier.transfer(work, route.from, route.to, keys)
         else if (await copier.restore(work, keys)) this.onDiffered(work)
@@ -127,16 +127,16 @@ export class PagedComparison implements Comparison {
       } catch (error) {
         if (!(error instanceof CopyFailure)) throw error
         const isRefused = error.cause.code === 'CASSIO_OVERLOADED'
-        if (!isRefused) roster.block(work, error.participant, error.message)
+        if (!isRefused) context.block(work, error.participant, error.message)
       }
     }
     work.isCopied = true
-    if (roster.plan.isMove) roster.block(work, roster.own, 'a replica refuses a cell for now')
+    if (context.plan.isMove) context.block(work, context.own, 'a replica refuses a cell for now')
   }
 
   private onDiffered(work: Work): void {
     work.isCopied = true
-    this.roster.noteDiffered(work)
+    this.context.noteDiffered(work)
   }
 }
 

@@ -4,7 +4,7 @@ import { DIGEST_BYTES, DIGEST_LEAVES, entryKey, splitEntries } from '@cassiopeia
 import { CellCopier } from './cell-copier'
 import { compareEntries, type Difference } from './entries'
 import type { Participant, RepairPeer } from './repair-calls'
-import type { Roster, Work } from './roster'
+import type { RepairContext, Work } from './repair-context'
 
 /** Copies between replicas run for this many partitions at a time. */
 const COPIES_MAX = 8
@@ -17,8 +17,8 @@ const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
 export class PairedCopy {
   private readonly copier: CellCopier
 
-  constructor(private readonly roster: Roster) {
-    this.copier = new CellCopier(roster)
+  constructor(private readonly context: RepairContext) {
+    this.copier = new CellCopier(context)
   }
 
   /** Makes differing partitions equal. */
@@ -35,7 +35,7 @@ export class PairedCopy {
       try {
         await this.copy(work, other)
       } catch (error) {
-        this.roster.block(work, other, (error as Error).message)
+        this.context.block(work, other, (error as Error).message)
         return
       }
     }
@@ -46,12 +46,12 @@ export class PairedCopy {
    * that were new to this one.
    */
   private async copy(work: Work, other: Participant): Promise<void> {
-    const { epoch } = this.roster.plan
+    const { epoch } = this.context.plan
     const { partition, provenMs } = work
-    const call = { epoch, partition, ...this.roster.limits, provenMs }
-    const leaves = this.roster.plan.isMove
+    const call = { epoch, partition, ...this.context.limits, provenMs }
+    const leaves = this.context.plan.isMove
       ? ALL_LEAVES
-      : differingLeaves(await this.roster.own.peer.leaves(call), await other.peer.leaves(call))
+      : differingLeaves(await this.context.own.peer.leaves(call), await other.peer.leaves(call))
     if (leaves === undefined) return
     let afterKey: Buffer | undefined
     do {
@@ -59,7 +59,7 @@ export class PairedCopy {
       const theirs = await other.peer.list({ ...call, leaves, ...cursor })
       const mine = await this.listOwn({ ...call, leaves, ...cursor }, theirs.until)
       const entries = splitEntries(theirs.entries).filter((entry) => !isAfter(entry, mine.until))
-      this.roster.watch.onCompared?.(mine.entries.length + entries.length)
+      this.context.watch.onCompared?.(mine.entries.length + entries.length)
       const differences = compareEntries(mine.entries, entries)
       await this.exchange(work, other, differences)
       afterKey = mine.until
@@ -77,14 +77,14 @@ export class PairedCopy {
     const entries: Buffer[] = []
     let cursor = call
     for (;;) {
-      const page = await this.roster.own.peer.list(cursor)
+      const page = await this.context.own.peer.list(cursor)
       for (const entry of splitEntries(page.entries)) {
         if (isAfter(entry, until)) return { entries, until }
         entries.push(entry)
       }
       if (page.until === undefined) return { entries, until }
       if (until !== undefined && Buffer.compare(page.until, until) >= 0) return { entries, until }
-      if (entries.length >= this.roster.sizes.examinedCells) return { entries, until: page.until }
+      if (entries.length >= this.context.sizes.examinedCells) return { entries, until: page.until }
       cursor = { ...call, afterKey: page.until }
     }
   }
@@ -97,9 +97,9 @@ export class PairedCopy {
     const wanted = differences.filter(({ pull }) => pull).map(({ key }) => key)
     // A version that was missing here may be missing at the third replica too.
     const thirds = work.others.filter((each) => each !== other)
-    await this.copier.transfer(work, other, [this.roster.own, ...thirds], wanted)
+    await this.copier.transfer(work, other, [this.context.own, ...thirds], wanted)
     const lacking = differences.filter(({ push }) => push).map(({ key }) => key)
-    await this.copier.transfer(work, this.roster.own, [other], lacking)
+    await this.copier.transfer(work, this.context.own, [other], lacking)
   }
 }
 

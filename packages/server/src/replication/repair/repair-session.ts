@@ -5,8 +5,8 @@ import { MovedPromises } from './moved-promises'
 import { PagedComparison } from './paged-comparison'
 import { PairedCopy } from './paired-copy'
 import type { Participant, RepairPeer } from './repair-calls'
+import { type Comparison, DAMAGED, RepairContext, type Work } from './repair-context'
 import type { RepairLimits } from './repair-limits'
-import { type Comparison, DAMAGED, Roster, type Work } from './roster'
 import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan'
 
 /** Partitions that still differ are compared this many times in one session. */
@@ -40,13 +40,13 @@ const PASSES_MAX = 4
  * write is on its way, and all keys would have to be listed over the link.
  */
 export class RepairSession {
-  private readonly roster: Roster
+  private readonly context: RepairContext
   private readonly generations = new Map<Participant, number>()
   /** The replicas whose answer in step 1 shows that they know `repair-page`. */
   private readonly paging = new Set<Participant>()
 
   constructor(own: Participant, plan: SessionPlan, watch: SessionWatch, sizes?: RepairLimits) {
-    this.roster = new Roster(own, plan, watch, sizes)
+    this.context = new RepairContext(own, plan, watch, sizes)
   }
 
   /**
@@ -54,7 +54,7 @@ export class RepairSession {
    * blocked, but the promise still resolves.
    */
   async run(): Promise<PartitionOutcome[]> {
-    const { plan } = this.roster
+    const { plan } = this.context
     const works: Work[] = plan.partitions.map((partition, i) => ({
       partition,
       others: plan.others[i]!,
@@ -65,41 +65,42 @@ export class RepairSession {
     }))
     if (plan.isMove) await this.move(works)
     else await this.compareAll(await this.begin(works))
-    return this.roster.results()
+    return this.context.results()
   }
 
   private async compareAll(all: readonly Work[]): Promise<void> {
-    const { roster } = this
+    const { context } = this
     // A partition with only one replica is equal by definition.
     await this.agree(all.filter(({ others }) => others.length === 0))
     const works = all.filter(({ others }) => others.length > 0)
-    if (roster.plan.paged === undefined) {
-      await this.repeat(new WholeComparison(roster, this.paging), works)
+    if (context.plan.paged === undefined) {
+      await this.repeat(new WholeComparison(context, this.paging), works)
       return
     }
     for (const isFull of [false, true]) {
       const alike = works.filter((work) => work.isFull === isFull)
-      await this.repeat(new PagedComparison(roster, isFull ? 'full' : 'partial'), alike)
+      await this.repeat(new PagedComparison(context, isFull ? 'full' : 'partial'), alike)
     }
   }
 
   /** Steps 2 to 5, until the replicas are equal. */
   private async repeat(comparison: Comparison, all: readonly Work[]): Promise<void> {
-    const { roster } = this
-    const { complete } = roster.plan
+    const { context } = this
+    const { complete } = context.plan
     let works = all
     for (let pass = 0; pass < PASSES_MAX && works.length > 0; pass += 1) {
       const suspects = new Set(await comparison.compare(works))
-      await this.agree(roster.unblocked(works).filter((work) => !suspects.has(work)))
+      await this.agree(context.unblocked(works).filter((work) => !suspects.has(work)))
       await comparison.mend()
-      const left = roster.unblocked(suspects)
+      const left = context.unblocked(suspects)
       await this.agree(left.filter(({ isCopied }) => !isCopied))
       works = left.filter(({ isCopied }) => isCopied)
       if (!complete && pass > 0) break
     }
     for (const work of works) {
-      if (complete) roster.block(work, roster.own, `replicas differed ${PASSES_MAX} times in a row`)
-      else roster.finish(work, 'compared')
+      if (complete)
+        context.block(work, context.own, `replicas differed ${PASSES_MAX} times in a row`)
+      else context.finish(work, 'compared')
     }
   }
 
@@ -107,30 +108,30 @@ export class RepairSession {
    * Partitions without differences take part to the end too, because their promises must also move.
    */
   private async move(all: readonly Work[]): Promise<void> {
-    const { roster } = this
-    const { epoch, paged, relays } = roster.plan
-    const promises = new MovedPromises(epoch, roster.sizes)
+    const { context } = this
+    const { epoch, paged, relays } = context.plan
+    const promises = new MovedPromises(epoch, context.sizes)
     let works = await this.onAll(all, (peer, mine) => promises.gather(peer, mine))
     if (paged === undefined) await this.copyBySums(works)
     else await this.copyByPages(await this.begin(works))
-    works = roster.unblocked(works)
-    await roster.askAll(works, (participant, mine) => {
+    works = context.unblocked(works)
+    await context.askAll(works, (participant, mine) => {
       const partitions = mine
         .map(({ partition }) => partition)
         .filter((partition) => relays?.isInHome(partition, participant) ?? true)
       return promises.handOver(participant.peer, partitions)
     })
-    for (const work of roster.unblocked(works)) roster.finish(work, 'compared')
+    for (const work of context.unblocked(works)) context.finish(work, 'compared')
   }
 
   private async copyBySums(works: readonly Work[]): Promise<void> {
-    const { roster } = this
-    const { own, watch, sizes, plan } = roster
+    const { context } = this
+    const { own, watch, sizes, plan } = context
     const onCompared = (keys: number) => watch.onCompared?.(keys)
     const sums = new MovedDifferences<Work>(own, plan.epoch, onCompared, sizes.summedPartitions)
     const differing = await sums.among(works)
     watch.onDiffered(differing.size)
-    await new PairedCopy(roster).copyAll(differing)
+    await new PairedCopy(context).copyAll(differing)
   }
 
   /**
@@ -140,7 +141,7 @@ export class RepairSession {
    */
   private async copyByPages(works: readonly Work[]): Promise<void> {
     for (const isFull of [false, true]) {
-      const comparison = new PagedComparison(this.roster, isFull ? 'full' : 'partial')
+      const comparison = new PagedComparison(this.context, isFull ? 'full' : 'partial')
       await comparison.compare(works.filter((work) => work.isFull === isFull))
       await comparison.mend()
     }
@@ -151,20 +152,20 @@ export class RepairSession {
     works: readonly Work[],
     ask: (peer: RepairPeer, partitions: readonly number[]) => Promise<void>,
   ): Promise<Work[]> {
-    await this.roster.askAll(works, ({ peer }, mine) =>
+    await this.context.askAll(works, ({ peer }, mine) =>
       ask(
         peer,
         mine.map(({ partition }) => partition),
       ),
     )
-    return this.roster.unblocked(works)
+    return this.context.unblocked(works)
   }
 
   /** @returns the partitions that are not blocked. */
   private async begin(works: readonly Work[]): Promise<Work[]> {
-    const { epoch, complete, cutoffMs, paged, isMove = false } = this.roster.plan
+    const { epoch, complete, cutoffMs, paged, isMove = false } = this.context.plan
     invariant(!(isMove && complete), 'no repair cutoff rises while a partition moves')
-    await this.roster.askAll(works, async (participant, mine) => {
+    await this.context.askAll(works, async (participant, mine) => {
       const partitions = mine.map(({ partition }) => partition)
       const call = { epoch, partitions, cutoffMs: complete ? cutoffMs : 0 }
       const { generation, provenMs, fullDue, salvaged } = await participant.peer.begin(call)
@@ -175,7 +176,7 @@ export class RepairSession {
         // Without all replicas a full comparison proves nothing, and would be due again and again.
         work.isFull ||= (complete || isMove) && fullDue?.includes(work.partition) === true
         if (!isMove || salvaged?.includes(work.partition) !== true) return
-        if (work.salvaged !== undefined) this.roster.block(work, participant, DAMAGED)
+        if (work.salvaged !== undefined) this.context.block(work, participant, DAMAGED)
         work.salvaged = participant
       })
     })
@@ -183,28 +184,28 @@ export class RepairSession {
       work.isFull ||= paged!.isFullDue(work.partition, work.provenMs)
       if (work.salvaged !== undefined) work.isFull = false
     }
-    return this.roster.unblocked(works)
+    return this.context.unblocked(works)
   }
 
   /** Steps 4 and 5, for partitions whose replicas were all found equal. */
   private async agree(equal: readonly Work[]): Promise<void> {
     if (equal.length === 0) return
-    const { roster } = this
+    const { context } = this
     invariant(
       equal.every((work) => !work.isCopied),
       'nothing was copied since the replicas were found equal',
     )
-    if (!roster.plan.complete) {
-      for (const work of equal) roster.finish(work, 'compared')
+    if (!context.plan.complete) {
+      for (const work of equal) context.finish(work, 'compared')
       return
     }
-    const { epoch, cutoffMs } = roster.plan
+    const { epoch, cutoffMs } = context.plan
     const callFor = (mine: readonly Work[]) => ({
       epoch,
       cutoffMs,
       partitions: mine.map(({ partition }) => partition),
     })
-    await roster.askAll(equal, async (participant, mine) => {
+    await context.askAll(equal, async (participant, mine) => {
       const generation = this.generations.get(participant)
       invariant(
         generation !== undefined,
@@ -212,14 +213,14 @@ export class RepairSession {
       )
       const { prepared } = await participant.peer.prepare({ ...callFor(mine), generation })
       if (prepared) return
-      for (const work of mine) roster.block(work, participant, 'it has restarted meanwhile')
+      for (const work of mine) context.block(work, participant, 'it has restarted meanwhile')
     })
-    const prepared = roster.unblocked(equal)
-    for (const work of prepared) roster.finish(work, 'verified')
+    const prepared = context.unblocked(equal)
+    for (const work of prepared) context.finish(work, 'verified')
     // A replica that misses this message learns of the proof in the next comparison.
     await Promise.all(
-      [...roster.shares(prepared)].map(async ([participant, mine]) => {
-        if (roster.watch.losesCommit?.()) return
+      [...context.shares(prepared)].map(async ([participant, mine]) => {
+        if (context.watch.losesCommit?.()) return
         const partial = mine.filter(({ isFull }) => !isFull).map(({ partition }) => partition)
         await participant.peer.commit({ ...callFor(mine), partial }).catch(() => {})
       }),

@@ -114,7 +114,7 @@ export class LocalReplica {
    *
    * @param parent See `Step`.
    * @returns undefined if the store has accepted the cell. Only then is `sink` called later.
-   * Otherwise the refusal: `fenced`, `promised`, `proven` (for repairs), or another one.
+   * Otherwise the refusal: `belowRepairCutoff`, `promised`, `proven` (for repairs), or another one.
    */
   write(
     mode: WriteMode,
@@ -172,7 +172,7 @@ export class LocalReplica {
     const verdict = cutoffs.verdictOn(partition, mode, cell, at + CELL_STAMP_AT)
     if (verdict === CutoffVerdict.refused) {
       this.counters.fenceRefusals += 1
-      return ReplicaOutcome.fenced
+      return ReplicaOutcome.belowRepairCutoff
     }
     if (verdict === CutoffVerdict.proven) {
       this.counters.settledRepairs += 1
@@ -276,7 +276,7 @@ export class LocalReplica {
       if (foreign !== undefined) return foreign
       if (this.closed.has(partition)) return ReplicaOutcome.overloaded
       const verdict = this.cutoffs.verdictOn(partition, WriteMode.write, cell, CELL_STAMP_AT)
-      if (verdict !== CutoffVerdict.free) return ReplicaOutcome.fenced
+      if (verdict !== CutoffVerdict.free) return ReplicaOutcome.belowRepairCutoff
       const promise = this.promiseAbout(hash, cell, 0)
       if (promise !== undefined && keepsOut(promise, cell, 0)) return ReplicaOutcome.promised
     }
@@ -304,7 +304,7 @@ export class LocalReplica {
     return this.purges?.forgottenMs(partition, hash) ?? this.cutoffs.cutoffOf(partition)
   }
 
-  /** Writes the stamp that a cell must exceed after it was refused as `fenced` or `promised`. */
+  /** Writes the stamp that a cell must exceed after it was refused as `belowRepairCutoff` or `promised`. */
   writeLimit(outcome: ReplicaOutcome, partition: number, target: Buffer, at: number): void {
     if (outcome === ReplicaOutcome.promised) {
       invariant(this.keptOut !== undefined, 'a promise has just refused a cell')

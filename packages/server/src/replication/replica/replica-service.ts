@@ -236,7 +236,8 @@ export class ReplicaService implements WriteSink, ReadSink {
    * must exceed.
    */
   private answerUnwritten(token: number, partition: number, outcome: ReplicaOutcome): void {
-    const carriesStamp = outcome === ReplicaOutcome.fenced || outcome === ReplicaOutcome.promised
+    const carriesStamp =
+      outcome === ReplicaOutcome.belowRepairCutoff || outcome === ReplicaOutcome.promised
     const link = this.links[token]!
     const at = this.answer(token, MessageType.WRITE_ACK, outcome, carriesStamp ? STAMP_BYTES : 0)
     if (carriesStamp && at >= 0) this.local.writeLimit(outcome, partition, link.writer.buffer, at)

@@ -59,7 +59,7 @@ const REST_MS_MAX = 64
 /** A commit takes four rounds, and each of them two round trips. */
 const ATTEMPT_TRIPS = 8
 /** An attempt that no other node disturbs takes about this many round trips. */
-const TURN_TRIPS = 6
+const CALM_ATTEMPT_TRIPS = 6
 /** After this time a batch is committed with the transactions that have run so far. */
 const BATCH_MS = 200
 /**
@@ -213,9 +213,11 @@ export class TransactionCoordinator {
       if (batch.jobs.length === 0 || this.closed) break
       const beganMs = this.ports.time.nowMs
       try {
-        const hasTurns = this.serial.home !== undefined
+        const hasContendedLocks = this.serial.home !== undefined
         if (
-          await (hasTurns ? this.attemptInTurn(batch, attempts) : this.attempt(batch, attempts))
+          await (hasContendedLocks
+            ? this.attemptWithContendedLock(batch, attempts)
+            : this.attempt(batch, attempts))
         ) {
           // If other nodes have competed for the keys, they get a turn, too.
           if (attempts > 0) await sleep(this.ports.timers, this.ports.random.unit() * restMs)
@@ -268,24 +270,25 @@ export class TransactionCoordinator {
     }
   }
 
-  /** Like `attempt`, but first waits for this node's turn if it needs one: see `turns.ts`. */
-  private async attemptInTurn(batch: Batch<Job>, attempts: number): Promise<boolean> {
+  /** Like `attempt`, but first waits for this node's turn if it needs one: see `contended-key-locks.ts`. */
+  private async attemptWithContendedLock(batch: Batch<Job>, attempts: number): Promise<boolean> {
     const { serial, ports } = this
     const keys = keysOf(batch)
     // A turn that comes too late for the attempt would be lost to all nodes.
     const leftMs = endOf(batch) - ports.time.nowMs
-    const waitMs = Math.max(leftMs / 2, leftMs - TURN_TRIPS * serial.longestTripMs)
-    const turn = serial.home!.turns.ask(keys.values(), waitMs)
-    if (turn === undefined) return this.attempt(batch, attempts)
-    const hasBegun = await turn.begun
-    const unshare = hasBegun && !this.closed ? serial.shareTurn([...keys.keys()]) : undefined
+    const waitMs = Math.max(leftMs / 2, leftMs - CALM_ATTEMPT_TRIPS * serial.longestTripMs)
+    const lock = serial.home!.contendedLocks.ask(keys.values(), waitMs)
+    if (lock === undefined) return this.attempt(batch, attempts)
+    const hasBegun = await lock.begun
+    const unshare =
+      hasBegun && !this.closed ? serial.shareContendedLock([...keys.keys()]) : undefined
     try {
       if (unshare !== undefined) return await this.attempt(batch, attempts)
       for (const job of batch.jobs) job.reject(this.closed ? closed(job) : late(job))
       return true
     } finally {
       unshare?.()
-      turn.end()
+      lock.end()
     }
   }
 
@@ -431,7 +434,7 @@ export class TransactionCoordinator {
         await nextTurn(this.ports.timers)
       }
       this.leaveRest(batch, run)
-      if (this.needsOtherTurn(run)) {
+      if (this.needsOtherContendedLock(run)) {
         this.batches.putBack(batch.jobs)
         batch.jobs = []
         return []
@@ -450,8 +453,8 @@ export class TransactionCoordinator {
    * begin again then, with one turn for all keys. Otherwise they would keep a turn or a lock while
    * they wait behind another node, which may be waiting for that.
    */
-  private needsOtherTurn({ missing }: Run): boolean {
-    return missing.some((key) => this.serial.lacksTurn(key))
+  private needsOtherContendedLock({ missing }: Run): boolean {
+    return missing.some((key) => this.serial.lacksContendedLock(key))
   }
 
   /**
@@ -525,7 +528,7 @@ export class TransactionCoordinator {
   private readerFor(batch: Batch<Job>, wallMs: number): LocalRead {
     return (key, name) => {
       const { serial } = this
-      if (serial.isContended(key) || serial.lacksTurn(key)) return undefined
+      if (serial.isContended(key) || serial.lacksContendedLock(key)) return undefined
       if (!this.batches.claim(batch, name)) return undefined
       return serial.readAtHand(key, wallMs)
     }

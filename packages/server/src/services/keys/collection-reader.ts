@@ -20,7 +20,7 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { AssembledValues } from './assembled-values'
-import type { AssemblyTurns } from './assembly-turns'
+import type { AssemblyQueue } from './assembly-queue'
 import type { FoundValue } from './key-operation'
 import type { KeyService } from './key-service'
 import type { RequestBudget } from './request-budget'
@@ -48,7 +48,7 @@ export interface CollectionReaderParts {
   /** The limit for an assembled value. */
   readonly bytesMax: number
   readonly budget: RequestBudget
-  readonly turns: AssemblyTurns<FoundValue | undefined>
+  readonly assemblyQueue: AssemblyQueue<FoundValue | undefined>
   /** Undefined if the shortcut is off. */
   readonly kept: AssembledValues | undefined
 }
@@ -69,7 +69,7 @@ interface SecondRead {
  *
  * A first read finds the header, which shows whether the collection can fit and how much memory it
  * needs. A second one reads header and elements together, so value and stamp are of one version.
- * That version may be a later one. Long reads take turns: see `AssemblyTurns`.
+ * That version may be a later one. Long reads take turns: see `AssemblyQueue`.
  */
 export class CollectionReader {
   constructor(private readonly parts: CollectionReaderParts) {}
@@ -160,20 +160,20 @@ export class CollectionReader {
 
   /** Lets reads that wait for their turn go on, because the node stops. */
   close(): void {
-    this.parts.turns.close()
+    this.parts.assemblyQueue.close()
   }
 
   private async readInTurn(read: SecondRead, deadlineMs: number): Promise<FoundValue | undefined> {
-    const { kept, turns } = this.parts
+    const { kept, assemblyQueue } = this.parts
     const { key, header, level, isExact } = read
     let known = kept?.get(key, header.stamp)
     if (known !== undefined) return known
     if (memoryBytesOf(header) <= QUICK_BYTES_MAX) return this.readWithinBudget(read, deadlineMs)
     // The assembly that is running may be of this version.
-    await turns.running(key)
+    await assemblyQueue.running(key)
     known = kept?.get(key, header.stamp)
     if (known !== undefined) return known
-    const shared = await turns.take(key, {
+    const shared = await assemblyQueue.take(key, {
       name: isExact ? `${level} ${header.stamp.toString('hex')}` : String(level),
       deadlineMs,
       run: (untilMs) => this.readWithinBudget(read, untilMs),

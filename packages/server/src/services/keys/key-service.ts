@@ -43,7 +43,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { ElementSession } from '../../replication/headers/element-session'
 import type { Headers } from '../../replication/headers/headers'
-import type { Visit } from '../../replication/paxos/home/home'
+import type { HomeRequest } from '../../replication/paxos/home/home'
 import type { Task } from '../../replication/paxos/operations/advance'
 import type { KeyCommand } from '../../replication/paxos/operations/commands'
 import type {
@@ -52,9 +52,9 @@ import type {
 } from '../../replication/transactions/transaction-coordinator'
 import type { Program } from '../../replication/transactions/transaction-job'
 import type { TransactionView } from '../../replication/transactions/transaction-view'
-import { AwayTransactions } from './away-transactions'
 import { inSequence, RESULT_BYTES_MAX } from './change-sequence'
 import { homeError, OUTDATED, readElements } from './collection-reads'
+import { ForwardedTransactions } from './forwarded-transactions'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
 import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
@@ -64,7 +64,7 @@ import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
 
 export interface UpdateOptions {
-  /** The client's level for plain requests: see `Visit`. */
+  /** The client's level for plain requests: see `HomeRequest`. */
   readonly level?: ConsistencyCode | undefined
   readonly mayRace?: boolean
   /** The command often changes nothing. */
@@ -75,7 +75,7 @@ export interface UpdateOptions {
 export interface TransactOptions<Reply> extends TransactionOptions<Reply> {
   /** See `UpdateOptions`. */
   readonly level?: ConsistencyCode | undefined
-  /** See `Visit`. */
+  /** See `HomeRequest`. */
   readonly keyspaceId?: number
   readonly deadlineMs?: number
   /** `KeyspaceRules.epoch` at the client's node, if that is another one. */
@@ -163,7 +163,7 @@ export class KeyService {
   private readonly valueBytesMax: number
   private readonly nextValues: NextValues
   private readonly resultBytesMax: number
-  private readonly away: AwayTransactions
+  private readonly away: ForwardedTransactions
 
   constructor(private readonly owner: KeyServiceParts) {
     const { settings, transport } = owner
@@ -174,7 +174,7 @@ export class KeyService {
       count: tuningOf(transport).threshold('collections.page-items', STAGED_PAGE.count, 64),
       bytes: STAGED_PAGE.bytes,
     }
-    this.away = new AwayTransactions(time, (change) => {
+    this.away = new ForwardedTransactions(time, (change) => {
       owner.coordinator.shared.serial!.home!.queued += change
     })
     this.nextValues = new NextValues({
@@ -520,8 +520,11 @@ export class KeyService {
     return this.owner.coordinator.shared.serial?.home?.isAway(key) === true
   }
 
-  private runFor<Result>(visit: Visit<Result>, work: () => Promise<Result>): Promise<Result> {
-    return this.owner.coordinator.shared.serial!.runFor(visit, work)
+  private runFor<Result>(
+    homeRequest: HomeRequest<Result>,
+    work: () => Promise<Result>,
+  ): Promise<Result> {
+    return this.owner.coordinator.shared.serial!.runFor(homeRequest, work)
   }
 
   /** Whether this node records a key's changes for a watch or for keyspace notifications. */
@@ -587,7 +590,7 @@ export class KeyService {
   runTransaction<Reply>(
     program: Program<Reply>,
     keys: readonly Buffer[],
-    options: TransactionOptions<Reply> & Omit<Visit<Reply>, 'keys'>,
+    options: TransactionOptions<Reply> & Omit<HomeRequest<Reply>, 'keys'>,
   ): Promise<Reply> {
     const { coordinator, transactions } = this.owner
     const { line, elsewhere, deadlineMs, keyspaceId } = options

@@ -84,9 +84,9 @@ export async function answerSerial(
 
 function forwardedCall(params: SerialParams, deadlineMs: number): ForwardedCall {
   const { key, command } = params
-  const visit = { keys: [key], deadlineMs }
+  const homeRequest = { keys: [key], deadlineMs }
   const isRead = command.do === 'get' || command.do === 'check'
-  return { method: 'serial', params, visit, bytes: givenBytesOf(command), isRead }
+  return { method: 'serial', params, homeRequest, bytes: givenBytesOf(command), isRead }
 }
 
 /**
@@ -102,15 +102,18 @@ export function runFromOutside(
   const home = serial.home!
   const repeat = { ...params, isRepeat: true }
   let next = params
-  return home.visit({ ...client, keys: [params.key], isRepeat: params.isRepeat }, (luggage) => {
-    const sent = next
-    next = repeat
-    const call = { ...forwardedCall(sent, client.deadlineMs), luggage }
-    return serial.forwarder.runNamed(call, (isRepeat) => {
-      const each = isRepeat ? repeat : sent
-      return home.carryOut(luggage, { ...client, isRepeat: each.isRepeat }, () => runHere(each))
-    })
-  })
+  return home.runFromOutside(
+    { ...client, keys: [params.key], isRepeat: params.isRepeat },
+    (carried) => {
+      const sent = next
+      next = repeat
+      const call = { ...forwardedCall(sent, client.deadlineMs), carried }
+      return serial.forwarder.runNamed(call, (isRepeat) => {
+        const each = isRepeat ? repeat : sent
+        return home.carryOut(carried, { ...client, isRepeat: each.isRepeat }, () => runHere(each))
+      })
+    },
+  )
 }
 
 /** Returns the level that a client's call names. Clients that know no datacenters name none. */

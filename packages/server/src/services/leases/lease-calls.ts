@@ -110,19 +110,19 @@ export class LeaseCalls {
       )
     if (method === 'lease-take') return inHome()
     // Clients at a LOCAL level must find the changes in their own datacenter afterwards.
-    const visit = { level: levelIn(params), deadlineMs: untilMs, mayRunElsewhere: true }
+    const homeRequest = { level: levelIn(params), deadlineMs: untilMs, mayRunElsewhere: true }
     if (method === 'lease-release') {
       const changedBy = (deleted: unknown) => deleted as Buffer[]
       // The home would delete a key whose plain write it has not got yet, at least until it does.
-      const isLocal = isLocalLevel(visit.level) && !isAtHome(node.view, recordKey)
+      const isLocal = isLocalLevel(homeRequest.level) && !isAtHome(node.view, recordKey)
       const held = isLocal ? await this.firstKeysOf(parseSessionParams(params), untilMs) : []
-      await store.serial.runFor({ ...visit, keys: [recordKey, ...held], changedBy }, inHome)
+      await store.serial.runFor({ ...homeRequest, keys: [recordKey, ...held], changedBy }, inHome)
       return null
     }
     const { writes, isRepeat } = parseWriteParams(params, node.settings.valueBytesMax)
     const keys = writes.map(({ key }) => key)
     for (const key of keys) login.checkKey('write', 'lease-write', key)
-    return store.serial.runFor({ ...visit, keys, isRepeat }, inHome)
+    return store.serial.runFor({ ...homeRequest, keys, isRepeat }, inHome)
   }
 
   /** Carries out a call whose name and keys the user may write. A release returns its keys. */

@@ -37,7 +37,7 @@ export function isAtHome(view: ClusterView, key: Buffer): boolean {
  */
 export function runAtHome(
   forwarder: Forwarder,
-  visit: ForwardedCall['visit'],
+  homeRequest: ForwardedCall['homeRequest'],
   call: HomeCall,
   here: (call: HomeCall) => Promise<unknown>,
 ): Promise<unknown> {
@@ -50,7 +50,7 @@ export function runAtHome(
     return here(isRepeat ? { ...call, params: { ...(params as object), isRepeat } } : call)
   }
   return forwarder
-    .runNamed({ method: 'lease-at-home', params: forwarded, visit, bytes: 0 }, runHere)
+    .runNamed({ method: 'lease-at-home', params: forwarded, homeRequest, bytes: 0 }, runHere)
     .catch((error: CassioError) => {
       // Only this node has the login, which words the refusal and writes it to the audit log.
       throw error.code === 'CASSIO_FORBIDDEN' && !isHere

@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import type { SqlListener, SqlStream } from './node-view'
-import { UnsentOutput, type UnsentTotal } from './unsent'
+import { UnsentOutput, type UnsentTotal } from './unsent-output'
 
 type FeedEvent = SqlChangesAnswer['events'][number]
 

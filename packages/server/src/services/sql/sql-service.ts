@@ -15,7 +15,7 @@ import { SqlFeeds } from './feeds'
 import { NodeView, type SqlListener, type SqlRequest, type SqlStream } from './node-view'
 import { checkReads, checkSchemaChange } from './sql-access'
 import type { Encoded, RequestMethod, SubscribeMethod } from './thread/messages'
-import { UnsentOutput, type UnsentTotal } from './unsent'
+import { UnsentOutput, type UnsentTotal } from './unsent-output'
 
 /** A view is closed when it has had no request and no subscriber for this long. */
 const IDLE_MS = 600_000

@@ -19,9 +19,11 @@ const GRACE_MS = 2_000
 const REQUEST_MS_MAX = 600_000
 const SWEEP_INTERVAL_MS = 1_000
 
-const OUTCOMES: ReadonlyMap<number, string> = new Map(
-  Object.entries(ReplicaOutcome).map(([name, code]) => [code, name]),
-)
+const OUTCOMES: ReadonlyMap<number, string> = new Map([
+  ...Object.entries(ReplicaOutcome).map(([name, code]) => [code, name] as const),
+  // Spans keep the name that earlier releases gave this outcome.
+  [ReplicaOutcome.belowRepairCutoff, 'fenced'],
+])
 const ANSWERS: ReadonlySet<number> = new Set([
   ...[MessageType.FOUND, MessageType.NOT_FOUND, MessageType.WRITTEN],
   ...[MessageType.RESULT, MessageType.FAULT, MessageType.STEP_ACK],

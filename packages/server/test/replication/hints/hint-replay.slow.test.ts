@@ -124,7 +124,7 @@ describe('hint replay', () => {
     const world = await newWorld()
     world.owner.answer = (i) =>
       [ReplicaOutcome.applied, ReplicaOutcome.dominated, ReplicaOutcome.proven][i] ??
-      (i % 2 === 0 ? ReplicaOutcome.fenced : ReplicaOutcome.invalid)
+      (i % 2 === 0 ? ReplicaOutcome.belowRepairCutoff : ReplicaOutcome.invalid)
     world.keep(0, 10)
     world.owner.connect(MEMBER)
     await world.drained()

@@ -133,7 +133,7 @@ function inSimulation(test: (ports: Pick<Ports, 'timers'>, next: Buffer) => Prom
 const portsWith = ({ timers }: Pick<Ports, 'timers'>, next?: Buffer) => ({
   wallMs: () => 10_000,
   ballot: async () => next!,
-  patience: () => new Promise<void>((go) => timers.after(5, go)),
+  stragglerWait: () => new Promise<void>((go) => timers.after(5, go)),
 })
 
 test(

@@ -97,7 +97,7 @@ test('a ballot above the stored one by its tag alone: is not used, as fences wou
   const ports = {
     wallMs: () => 2_000,
     ballot: async () => ballotOf(3_000),
-    patience: async () => {},
+    stragglerWait: async () => {},
   }
   const work = { tasks: () => [taskOf(set('b'), 1_900)] }
   const beside = ballotOf(2_000)

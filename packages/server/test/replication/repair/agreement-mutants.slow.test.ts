@@ -9,8 +9,8 @@ import {
 } from '../../../src/replication/repair/local-repair-peer'
 import { PairedCopy } from '../../../src/replication/repair/paired-copy'
 import type { Participant } from '../../../src/replication/repair/repair-calls'
+import { RepairContext, type Work } from '../../../src/replication/repair/repair-context'
 import { RepairState } from '../../../src/replication/repair/repair-state'
-import { Roster, type Work } from '../../../src/replication/repair/roster'
 import { CutoffVerdict, RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { AgreementWorld, type Kind } from './agreement-world'
 import { ModelStore } from './model-store'
@@ -134,7 +134,7 @@ const MUTANTS: readonly (readonly [string, object, string, (original: never) => 
   ],
   [
     'a replica that does not answer is passed over',
-    Roster.prototype,
+    RepairContext.prototype,
     'block',
     () => () => undefined,
   ],

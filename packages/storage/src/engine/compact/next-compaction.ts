@@ -33,7 +33,7 @@ export interface PickerParts {
   readonly tried: ReadonlySet<number>
 }
 
-export interface Situation {
+export interface CompactionFacts {
   /** Whether few writes arrive. Default false. */
   readonly isQuiet?: boolean
   /** The runs of a merge that is running. Default none. */
@@ -43,7 +43,7 @@ export interface Situation {
 /** Describes the store to the picker. @returns undefined when nothing needs a compaction. */
 export function nextCompaction(
   parts: PickerParts,
-  { isQuiet = false, busyRuns }: Situation,
+  { isQuiet = false, busyRuns }: CompactionFacts,
 ): Compaction | undefined {
   const { tables, settings, space, mover, tried } = parts
   const runs = new Map<number, { run: number; tables: PickedTable[]; damaged: boolean }>()

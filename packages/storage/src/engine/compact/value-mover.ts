@@ -1,5 +1,5 @@
 import { pickFitting, pickValueFiles } from '../../compaction/garbage'
-import { gatheredFileBytes, pickScattered } from '../../compaction/scattered'
+import { gatheredFileBytes, pickScattered } from '../../compaction/scattered-values'
 import type { MovedValues, TableRef } from '../../jobs/job'
 import type { StoreSettings } from '../../options'
 import { storedBytes } from '../../table/table-info'

@@ -12,7 +12,7 @@ const STORE: RedisNeed = ['write', 'read']
  * the root user may run a command that has no row.
  *
  * A command that changes a key and returns something of its value needs 'update'. Some do so only
- * with an option, such as SET with GET: `redis/demands.ts` knows these options.
+ * with an option, such as SET with GET: `redis/required-permissions.ts` knows these options.
  */
 export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   // Connections.

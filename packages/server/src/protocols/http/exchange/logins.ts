@@ -9,8 +9,8 @@ import { type Origin, originOf } from '../../../cluster/access/authorization'
 import type { Login } from '../../../cluster/access/login'
 import type { NodeContext } from '../../../services/keys/node-context'
 import { credentialsIn, type HttpCredentials } from './credentials'
+import { checkHost } from './cross-site'
 import type { Exchange } from './exchange'
-import { checkHost } from './other-sites'
 
 /**
  * Logs the caller of a request in. Each request logs in by itself, because a proxy sends the

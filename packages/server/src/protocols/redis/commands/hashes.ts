@@ -10,7 +10,7 @@ import { DataType, parseInteger, syntaxError, wrongCount } from '@cassiopeia/pro
 import { argument, block, many, optional, VALUE, word } from '../arguments/command-arguments'
 import { parseIndex } from '../arguments/data-arguments'
 import type { CommandSpec, KeyPlan } from '../command'
-import { inForms } from '../in-forms'
+import { inForms } from '../form-operations'
 import { keyCommandsOf } from '../key-command'
 import { OK, Pairs, type Reply } from '../protocol/reply'
 

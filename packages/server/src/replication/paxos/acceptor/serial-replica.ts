@@ -120,7 +120,7 @@ export class SerialReplica {
       invariant(promise !== undefined, 'a promise has kept the cell out')
       this.forget(key, cell)
       sink.onAnswer(token, refusalAbove(promise.ballot))
-    } else if (outcome === ReplicaOutcome.fenced) {
+    } else if (outcome === ReplicaOutcome.belowRepairCutoff) {
       this.forget(key, cell)
       sink.onAnswer(token, refusalAbove(this.cutoffOf(partition)))
     } else {

@@ -119,8 +119,8 @@ export class CellSpreader {
       const each = this.waiting.get(name)!
       this.waiting.delete(name)
       this.bytes -= each.cell.length
-      const place = { epoch: view.map.epoch, partition: each.partition }
-      const call = stepWith(StepKind.spread, place, each.cell, each.parent)
+      const scope = { epoch: view.map.epoch, partition: each.partition }
+      const call = stepWith(StepKind.spread, scope, each.cell, each.parent)
       for (const seats of this.outsideOf(view, each.partition).values()) {
         void this.send(view, seats, call)
       }

@@ -6,7 +6,7 @@ import { isCell, isKey } from '../steps/step-format'
 export type ForwardedMethod = 'serial' | 'transaction' | 'resp'
 
 /** The data that travels to the home with an operation. */
-export interface Luggage {
+export interface CarriedCells {
   /** The home applies these cells first (rule 1). */
   readonly plain: readonly Buffer[]
   /** The operation's keys, as far as they are known. */
@@ -18,7 +18,7 @@ export interface Luggage {
 }
 
 /** The call 'at-home'. Without `method` it only brings plain cells. */
-export interface HomeCall extends Luggage {
+export interface HomeCall extends CarriedCells {
   readonly method?: ForwardedMethod | undefined
   readonly params?: unknown
   /** A node of the home has passed it on, so it goes no further. */
@@ -32,7 +32,7 @@ export interface HomeAnswer<Result = unknown> {
   readonly left: readonly Buffer[]
   /** The highest version of the keys' rows in the home's map. */
   readonly version: number
-  /** That version is above the luggage's epoch, so this call has done nothing. */
+  /** That version is above `CarriedCells.epoch`, so this call has done nothing. */
   readonly isMapOld?: boolean
 }
 

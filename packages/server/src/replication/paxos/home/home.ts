@@ -23,18 +23,18 @@ import { seatsAmong } from '../../../cluster/topology/row-levels'
 import type { Hints } from '../../hints/hints'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import type { Task } from '../operations/advance'
+import { ContendedKeyLocks } from '../proposer/contended-key-locks'
 import type { HomeElectors } from '../proposer/electorate'
-import { Turns } from '../proposer/turns'
 import type { StepSender } from '../steps/step-sender'
 import { TripTimes } from '../steps/trip-times'
 import { CellSpreader } from './cell-spreader'
 import { DecidedCells } from './decided-cells'
 import {
+  type CarriedCells,
   changedIn,
   type ForwardedMethod,
   type HomeAnswer,
   type HomeCall,
-  type Luggage,
   parseHomeAnswer,
   parseHomeCall,
 } from './home-call'
@@ -83,7 +83,7 @@ interface Rounds {
   ): Promise<{ readonly cell: Buffer | undefined } | undefined>
   readonly forwarder: {
     leaderOf(key: Buffer): PeerLink | undefined
-    meetingNodeFor(place: Place): PeerLink | undefined
+    meetingNodeFor(scope: HomeScope): PeerLink | undefined
   }
   newToken(): StampText
 }
@@ -102,7 +102,7 @@ export interface HomeParts {
 }
 
 /** An atomic operation, as far as the rules concern it. */
-export interface Visit<Result> {
+export interface HomeRequest<Result> {
   readonly keys: readonly Buffer[]
   /** The keyspace in which a script without declared keys runs. By default 0. */
   readonly keyspaceId?: number | undefined
@@ -120,7 +120,7 @@ export interface Visit<Result> {
 }
 
 /** Says whose home an operation needs. */
-export type Place = Pick<Visit<unknown>, 'keys' | 'keyspaceId'>
+export type HomeScope = Pick<HomeRequest<unknown>, 'keys' | 'keyspaceId'>
 
 /** Cells beyond this size travel in calls of their own, so that each message fits into a frame. */
 const CELL_BYTES_MAX = 1024 * 1024
@@ -130,7 +130,7 @@ const RESCUES_MAX = 1_024
  * Operations that wait for another datacenter do not count at the `RequestGate`, or a cut that is
  * not noticed yet would stop local requests. These limits bound them instead.
  */
-const VISITS_MAX = 4_096
+const REQUESTS_MAX = 4_096
 const SENT_BYTES_MAX = 32 * 1024 * 1024
 /** Rule 2 fetches this many cells of an operation at a time, if the answer has not brought them. */
 const FETCHES_MAX = 16
@@ -140,7 +140,7 @@ const MAP_POLL_MS = 10
 /** See the top of this file. */
 export class Home {
   readonly trips: TripTimes = new TripTimes()
-  readonly turns: Turns
+  readonly contendedLocks: ContendedKeyLocks
   readonly guard: PlainGuard
   readonly spreader: CellSpreader
   readonly decided = new DecidedCells()
@@ -149,14 +149,14 @@ export class Home {
   private readonly rescuing = new KeySet()
   /** The transactions that wait for an earlier one of their line. */
   queued = 0
-  private visits = 0
+  private requests = 0
   private sentBytes = 0
   private closed = false
 
   constructor(private readonly parts: HomeParts) {
     const { view, store, sender, hints, timers, time, tuning } = parts
     const acceptorAt = (view: ClusterView, seat: number) => sender.acceptorAt(view, seat)
-    this.turns = new Turns({
+    this.contendedLocks = new ContendedKeyLocks({
       isWide: (key) => this.isWide(key),
       giverFor: (keys) => parts.serial.forwarder.meetingNodeFor({ keys }),
       isLive: (nodeId) => view().isLive(view().seatOf(nodeId)),
@@ -184,12 +184,12 @@ export class Home {
 
   /** The number of operations and cells that are on their way. */
   get inFlight(): number {
-    return this.visits + this.spreader.size
+    return this.requests + this.spreader.size
   }
 
   /** The number of clients' operations that wait for another datacenter. */
   get waiting(): number {
-    return this.visits + this.queued
+    return this.requests + this.queued
   }
 
   /** Whether this node is outside the home of a key. */
@@ -198,19 +198,19 @@ export class Home {
   }
 
   /** Like `isAway`. A script without declared keys is judged by its keyspace. */
-  isAnyAway(place: Place): boolean {
-    return place.keys.length === 0
-      ? !isHomeIn(this.schemeOf(place), this.parts.view().ownDatacenter)
-      : place.keys.some((key) => this.isAway(key))
+  isAnyAway(scope: HomeScope): boolean {
+    return scope.keys.length === 0
+      ? !isHomeIn(this.schemeOf(scope), this.parts.view().ownDatacenter)
+      : scope.keys.some((key) => this.isAway(key))
   }
 
   /** Whether none of the keys is at home in this node's datacenter. */
-  areAllAway(place: Place): boolean {
-    return this.isAnyAway(place) && place.keys.every((key) => this.isAway(key))
+  areAllAway(scope: HomeScope): boolean {
+    return this.isAnyAway(scope) && scope.keys.every((key) => this.isAway(key))
   }
 
   /** Returns the scheme of the lowest key; without keys, one of the keyspace. */
-  schemeOf({ keys, keyspaceId = 0 }: Place): Scheme | undefined {
+  schemeOf({ keys, keyspaceId = 0 }: HomeScope): Scheme | undefined {
     if (keys.length > 0) return this.rowOf(lowestOf(keys)).scheme
     const view = this.parts.view()
     return view.rowOf(keyspaceNumber(keyspaceId) << view.table.partitionBits).scheme
@@ -265,13 +265,15 @@ export class Home {
   }
 
   /** Runs an operation whose rounds this node coordinates. @throws its errors; CassioError. */
-  run<Result>(visit: Visit<Result>, work: () => Promise<Result>): Promise<Result> {
-    const { keys, changedBy, deadlineMs } = visit
-    const level = levelOf(visit)
+  run<Result>(homeRequest: HomeRequest<Result>, work: () => Promise<Result>): Promise<Result> {
+    const { keys, changedBy, deadlineMs } = homeRequest
+    const level = levelOf(homeRequest)
     if (!reachesOutside(level)) return work()
     const isOutside = (key: Buffer) => this.reachesOutside(key, level)
     if (keys.some(isOutside)) {
-      return this.visit(visit, (luggage) => this.carryOut(luggage, visit, work))
+      return this.runFromOutside(homeRequest, (carried) =>
+        this.carryOut(carried, homeRequest, work),
+      )
     }
     // Rule 2 also holds for undeclared keys, and if this datacenter has begun to count meanwhile.
     return work().then(async (result) => {
@@ -287,14 +289,14 @@ export class Home {
    *   answer says `isMapOld`.
    * @throws its errors; CassioError.
    */
-  async visit<Result>(
-    visit: Visit<Result>,
-    travel: (luggage: Luggage) => Promise<HomeAnswer<Result>>,
+  async runFromOutside<Result>(
+    homeRequest: HomeRequest<Result>,
+    travel: (carried: CarriedCells) => Promise<HomeAnswer<Result>>,
   ): Promise<Result> {
-    const { keys, deadlineMs, isRepeat } = visit
-    const level = levelOf(visit)
-    if (this.visits >= VISITS_MAX) throw overloaded(isRepeat)
-    this.visits += 1
+    const { keys, deadlineMs, isRepeat } = homeRequest
+    const level = levelOf(homeRequest)
+    if (this.requests >= REQUESTS_MAX) throw overloaded(isRepeat)
+    this.requests += 1
     try {
       for (let mayBeDone = isRepeat === true; ; mayBeDone = true) {
         const { epoch } = this.parts.view().map
@@ -307,7 +309,7 @@ export class Home {
         if (answer.isMapOld !== true) return answer.result
       }
     } finally {
-      this.visits -= 1
+      this.requests -= 1
     }
   }
 
@@ -318,7 +320,7 @@ export class Home {
    */
   async send(
     node: PeerLink,
-    call: Luggage & { readonly method: ForwardedMethod; readonly params: unknown },
+    call: CarriedCells & { readonly method: ForwardedMethod; readonly params: unknown },
     bytes: number,
     deadlineMs: number,
   ): Promise<HomeAnswer> {
@@ -337,8 +339,8 @@ export class Home {
 
   /** Runs an operation between the home's parts of rules 1 and 2. */
   async carryOut<Result>(
-    { plain, keys, wantsCells, epoch }: Luggage,
-    { deadlineMs, isRepeat, changedBy, mayRunElsewhere = false }: Omit<Visit<Result>, 'keys'>,
+    { plain, keys, wantsCells, epoch }: CarriedCells,
+    { deadlineMs, isRepeat, changedBy, mayRunElsewhere = false }: Omit<HomeRequest<Result>, 'keys'>,
     work: () => Promise<Result>,
   ): Promise<HomeAnswer<Result>> {
     // By a later map, the client's datacenter may count, and have writes that were not read.
@@ -399,7 +401,7 @@ export class Home {
 
   close(): void {
     this.closed = true
-    this.turns.close()
+    this.contendedLocks.close()
     this.spreader.close()
   }
 
@@ -485,7 +487,10 @@ export class Home {
  * Returns the level of rules 1 and 2. Reads and writes at EACH_QUORUM include the home, so their
  * clients need neither, and their atomic operations go on while another datacenter is down.
  */
-function levelOf({ level, isPlain }: Pick<Visit<unknown>, 'level' | 'isPlain'>): ConsistencyCode {
+function levelOf({
+  level,
+  isPlain,
+}: Pick<HomeRequest<unknown>, 'level' | 'isPlain'>): ConsistencyCode {
   const { LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
   if (level === undefined) return LOCAL_QUORUM
   return isPlain === true || level === LOCAL_QUORUM || level === LOCAL_ONE ? level : QUORUM

@@ -43,7 +43,7 @@ export class KeyQueue {
   /** Called when an operation arrives that need not wait for locks. */
   onUrgent = () => {}
   /** Ends the wait for a turn. */
-  skipTurn = () => {}
+  skipContendedLock = () => {}
   /** The elements of the last round, if it was refused. See `ElementSession`. */
   refusedElements: ElementSession | undefined
   /** See `Electorate.tripMs`, for the last round. */
@@ -81,7 +81,7 @@ export class KeyQueue {
       this.jobs.unshift(job)
       this.onUrgent()
     } else this.jobs.push(job)
-    if (endsTransaction(job)) this.skipTurn()
+    if (endsTransaction(job)) this.skipContendedLock()
   }
 
   take(count: number): readonly Job[] {

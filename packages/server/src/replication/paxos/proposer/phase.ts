@@ -19,7 +19,7 @@ import type { Electorate } from './electorate'
  */
 
 /** Resolves when slow replicas have had enough time after the others. */
-export type Patience = (tripMs?: number) => Promise<void>
+export type StragglerWait = (tripMs?: number) => Promise<void>
 
 /** Accepts or rejects a replica's cell. It must not throw. */
 export type CellTest = (cell: Buffer) => boolean
@@ -146,7 +146,7 @@ export class Vote extends Phase<boolean> {
   constructor(
     electorate: Electorate,
     step: Step,
-    private readonly patience: Patience,
+    private readonly stragglerWait: StragglerWait,
   ) {
     super(electorate, step)
     this.tally = new Tally(electorate.quorum)
@@ -163,7 +163,7 @@ export class Vote extends Phase<boolean> {
     if (!this.accepts(replica, answer)) return
     if (answer.above !== undefined) {
       this.above.push(answer.above)
-      if (!this.isOver) void this.patience(electorate.tripMs).then(() => this.end(false, 0))
+      if (!this.isOver) void this.stragglerWait(electorate.tripMs).then(() => this.end(false, 0))
       this.lose(replica)
       return
     }
@@ -253,7 +253,7 @@ export class Look extends Phase<AgreedCell | undefined> {
   constructor(
     electorate: Electorate,
     key: Buffer,
-    private readonly patience: Patience,
+    private readonly stragglerWait: StragglerWait,
     private readonly isEnough?: CellTest,
   ) {
     super(electorate, new Step(StepKind.look, electorate.epoch, electorate.partition, key))
@@ -270,7 +270,7 @@ export class Look extends Phase<AgreedCell | undefined> {
     if (alike.tally.isReached) this.end({ cell: alike.cell }, answered.agreed)
     this.count()
     if (this.isOver || !answered.isReached) return
-    void this.patience(electorate.tripMs).then(() => this.giveUp())
+    void this.stragglerWait(electorate.tripMs).then(() => this.giveUp())
     this.hurry()
   }
 

@@ -31,7 +31,7 @@ import {
 import { Step, StepKind } from '../steps/step'
 import type { Electorate } from './electorate'
 import type { LastCell } from './last-cells'
-import { type Patience, Vote } from './phase'
+import { type StragglerWait, Vote } from './phase'
 
 /**
  * A round of CASPaxos, which carries out operations on one key. The key's cell is the register, so
@@ -86,7 +86,7 @@ export interface RoundPorts {
   wallMs(): number
   /** Returns a new ballot. It is a promise if this node must first reserve more stamps. */
   ballot(): Buffer | Promise<Buffer>
-  readonly patience: Patience
+  readonly stragglerWait: StragglerWait
 }
 
 const NO_TAG = Buffer.alloc(STAMP_BYTES / 2)
@@ -132,7 +132,7 @@ export async function runRound(
 ): Promise<RoundResult> {
   const step = new Step(StepKind.prepare, electorate.epoch, electorate.partition, key)
   step.ballot = ballot
-  const prepared = new Vote(electorate, step, ports.patience)
+  const prepared = new Vote(electorate, step, ports.stragglerWait)
   if (!(await prepared.run())) {
     return { state: 'refused', above: prepared.above, causes: prepared.causes }
   }
@@ -211,7 +211,7 @@ async function decide(
   step.cell = cell
   step.parent = parent
   step.ballot = next
-  const accepted = new Vote(electorate, step, ports.patience)
+  const accepted = new Vote(electorate, step, ports.stragglerWait)
   if (!(await accepted.run())) {
     invariant(accepted.above.length <= replicas.length, 'each replica refuses once')
     // A replica that names a newer stamp has not taken the cell, and will not. One that has failed

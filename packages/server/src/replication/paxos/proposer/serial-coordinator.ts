@@ -26,6 +26,7 @@ import { BusyKeys, showsContention } from '../common/contended-keys'
 import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
 import type { HeldLock, Task } from '../operations/advance'
 import { newHistories } from '../operations/advance'
+import type { ContendedKeyLock, ContendedKeyLocks } from './contended-key-locks'
 import type { Electorate } from './electorate'
 import { KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
@@ -34,7 +35,6 @@ import { type RoundPorts, type RoundResult, runNextRound, runRound } from './rou
 import { late, TimedJob, Work } from './round-work'
 import type { SoleReplica } from './sole-replica'
 import { runSoleRound, type SoleRoundPorts } from './sole-round'
-import type { Turn, Turns } from './turns'
 
 export interface SerialCoordinatorParts {
   /**
@@ -60,7 +60,7 @@ export interface SerialCoordinatorParts {
   /** Without it, operations cannot open large collections. */
   readonly headers?: Headers
   /** Returns undefined as long as the cluster has no datacenters. */
-  readonly turns?: () => Turns | undefined
+  readonly contendedLocks?: () => ContendedKeyLocks | undefined
   /** Called when another node changes a key at the same time. */
   readonly onRefused?: (key: Buffer) => void
   /** Whether a key's keyspace is gone for good. */
@@ -97,7 +97,7 @@ export class SerialCoordinator {
   private readonly roundPorts: RoundPorts = {
     wallMs: () => this.parts.wallMs(),
     ballot: () => this.ballot(),
-    patience: (tripMs = 0) => sleep(this.parts.timers, this.tuning.patienceMs + tripMs),
+    stragglerWait: (tripMs = 0) => sleep(this.parts.timers, this.tuning.patienceMs + tripMs),
   }
   private readonly solePorts: SoleRoundPorts
   private readonly tuning: PaxosTuning
@@ -106,7 +106,7 @@ export class SerialCoordinator {
   private readonly busy: BusyKeys
   private readonly queues = new KeyMap<KeyQueue>()
   /** The names of the keys on which a transaction of this node has the turn. */
-  private readonly sharedTurns = new KeySet()
+  private readonly sharedLocks = new KeySet()
   private readonly deadlines: Deadlines
   private closed = false
 
@@ -166,20 +166,20 @@ export class SerialCoordinator {
    * Lets rounds on these keys use a transaction's turn. Its reads would otherwise wait for it.
    * @returns a function that ends this.
    */
-  shareTurn(names: readonly string[]): () => void {
+  shareContendedLock(names: readonly string[]): () => void {
     for (const name of names) {
-      this.sharedTurns.add(name)
-      this.queues.get(name)?.skipTurn()
+      this.sharedLocks.add(name)
+      this.queues.get(name)?.skipContendedLock()
     }
     return () => {
-      for (const name of names) this.sharedTurns.delete(name)
+      for (const name of names) this.sharedLocks.delete(name)
     }
   }
 
   /** Whether a round on this key would have to wait for a turn, unless it unlocks. */
-  lacksTurn(key: Buffer): boolean {
-    if (this.parts.turns?.()?.isContended(key) !== true) return false
-    return !this.sharedTurns.has(key.toString('latin1'))
+  lacksContendedLock(key: Buffer): boolean {
+    if (this.parts.contendedLocks?.()?.isContended(key) !== true) return false
+    return !this.sharedLocks.has(key.toString('latin1'))
   }
 
   /** The number of keys with operations in progress. */
@@ -215,17 +215,17 @@ export class SerialCoordinator {
         const backlog = queue.isUrgent ? undefined : this.parts.headers?.whenShort(name)
         if (backlog !== undefined) await backlog
         const isHeld = typeof end === 'object' && (await this.isStillLocked(queue, partition, end))
-        if (!isHeld && this.needsTurn(queue) && queue.declineLocks()) continue
-        const turn = isHeld ? undefined : this.askForTurn(queue)
-        if (turn !== undefined && !(await this.awaitTurn(queue, turn))) continue
+        if (!isHeld && this.needsContendedLock(queue) && queue.declineLocks()) continue
+        const lock = isHeld ? undefined : this.askForContendedLock(queue)
+        if (lock !== undefined && !(await this.awaitContendedLock(queue, lock))) continue
         const beganMs = this.parts.time.refresh()
         try {
           if (!isHeld) end = await this.round(queue, partition)
         } finally {
-          turn?.end()
+          lock?.end()
         }
         // The wait for a turn replaces the backoff.
-        if (end === 'refused' && turn === undefined && this.needsTurn(queue)) continue
+        if (end === 'refused' && lock === undefined && this.needsContendedLock(queue)) continue
         if (end === 'done') {
           // If another node has competed for the key, it gets a turn, too.
           if (restMs > REST_MS_MIN) await this.rest(queue, this.parts.random.unit() * restMs, false)
@@ -249,24 +249,24 @@ export class SerialCoordinator {
     this.queues.delete(name)
   }
 
-  private needsTurn(queue: KeyQueue): boolean {
-    return this.lacksTurn(queue.key) && !queue.endsTransaction
+  private needsContendedLock(queue: KeyQueue): boolean {
+    return this.lacksContendedLock(queue.key) && !queue.endsTransaction
   }
 
-  private askForTurn(queue: KeyQueue): Turn | undefined {
-    if (!this.needsTurn(queue)) return undefined
+  private askForContendedLock(queue: KeyQueue): ContendedKeyLock | undefined {
+    if (!this.needsContendedLock(queue)) return undefined
     const endMs = queue.waiting.reduce((ms, { deadlineMs }) => Math.max(ms, deadlineMs), 0)
-    return this.parts.turns!()!.ask([queue.key], endMs - this.parts.time.refresh())
+    return this.parts.contendedLocks!()!.ask([queue.key], endMs - this.parts.time.refresh())
   }
 
   /** @returns whether a round may begin. Otherwise the turn has been ended. */
-  private async awaitTurn(queue: KeyQueue, turn: Turn): Promise<boolean> {
+  private async awaitContendedLock(queue: KeyQueue, lock: ContendedKeyLock): Promise<boolean> {
     const hasBegun = await new Promise<boolean>((resolve) => {
-      queue.skipTurn = () => resolve(true)
-      void turn.begun.then(resolve)
+      queue.skipContendedLock = () => resolve(true)
+      void lock.begun.then(resolve)
     })
     if (hasBegun && !queue.isEmpty && !this.closed) return true
-    turn.end()
+    lock.end()
     return false
   }
 
@@ -299,7 +299,7 @@ export class SerialCoordinator {
     if (wrongClock !== undefined) throw wrongClock
     const span = this.parts.tracing?.spanOf(key)?.child('lookup')
     const electorate = this.parts.electorate(partition, span)
-    const look = new Look(electorate, key, this.roundPorts.patience, isEnough)
+    const look = new Look(electorate, key, this.roundPorts.stragglerWait, isEnough)
     const limit = { dueMs: deadlineMs, dueIndex: -1, onDue: () => look.giveUp() }
     this.parts.time.refresh()
     if (deadlineMs !== Number.POSITIVE_INFINITY) this.deadlines.add(limit)

@@ -3,7 +3,7 @@ import { DIGEST_BYTES } from '@cassiopeia/storage'
 import { PagedComparison } from '../paged-comparison'
 import { PairedCopy } from '../paired-copy'
 import type { Participant } from '../repair-calls'
-import { type Comparison, DAMAGED, type Roster, type Work } from '../roster'
+import { type Comparison, DAMAGED, type RepairContext, type Work } from '../repair-context'
 
 /**
  * The comparison below `FeatureLevel.partialRepair`, which all releases know. Each replica flushes
@@ -15,30 +15,30 @@ export class WholeComparison implements Comparison {
 
   /** @param paging The replicas that can list their keys above the cutoff. */
   constructor(
-    private readonly roster: Roster,
+    private readonly context: RepairContext,
     private readonly paging: ReadonlySet<Participant>,
   ) {}
 
   async compare(works: readonly Work[]): Promise<Work[]> {
-    const { roster, differing } = this
+    const { context, differing } = this
     const roots = await this.roots(works)
     differing.clear()
-    for (const work of roster.unblocked(works)) {
-      const mine = roots.get(roster.own)?.get(work)
+    for (const work of context.unblocked(works)) {
+      const mine = roots.get(context.own)?.get(work)
       invariant(mine !== undefined, 'a partition without a root is blocked')
       const from = work.others.filter((other) => !roots.get(other)!.get(work)!.equals(mine))
       work.isCopied = false
       if (from.length === 0) continue
       differing.set(work, from)
-      roster.noteDiffered(work)
+      context.noteDiffered(work)
     }
-    const equal = roster.unblocked(works).filter((work) => !differing.has(work))
-    if (roster.plan.complete) await this.copyLater(equal)
+    const equal = context.unblocked(works).filter((work) => !differing.has(work))
+    if (context.plan.complete) await this.copyLater(equal)
     return works.filter((work) => differing.has(work) || work.isCopied)
   }
 
   async mend(): Promise<void> {
-    await new PairedCopy(this.roster).copyAll(this.differing)
+    await new PairedCopy(this.context).copyAll(this.differing)
   }
 
   /**
@@ -46,25 +46,25 @@ export class WholeComparison implements Comparison {
    * `proof-rule.ts`. Releases up to 0.3.0 cannot list them, and prove partitions without this step.
    */
   private async copyLater(equal: readonly Work[]): Promise<void> {
-    const { roster, paging } = this
-    const able = equal.filter((work) => roster.replicasOf(work).every((each) => paging.has(each)))
-    await new PagedComparison(roster, 'later').compare(able)
+    const { context, paging } = this
+    const able = equal.filter((work) => context.replicasOf(work).every((each) => paging.has(each)))
+    await new PagedComparison(context, 'later').compare(able)
   }
 
   private async roots(works: readonly Work[]): Promise<Map<Participant, Map<Work, Buffer>>> {
-    const { roster } = this
-    const { epoch } = roster.plan
+    const { context } = this
+    const { epoch } = context.plan
     const roots = new Map<Participant, Map<Work, Buffer>>()
-    await roster.askAll(works, async (participant, mine) => {
+    await context.askAll(works, async (participant, mine) => {
       const partitions = mine.map(({ partition }) => partition)
       const provenMs = mine.map((work) => work.provenMs)
-      const call = { epoch, partitions, ...roster.limits, provenMs }
+      const call = { epoch, partitions, ...context.limits, provenMs }
       const digested = await participant.peer.digests(call)
       const of = new Map<Work, Buffer>()
       mine.forEach((work, i) => {
         of.set(work, digested.roots.subarray(i * DIGEST_BYTES, (i + 1) * DIGEST_BYTES))
         if (digested.damaged.includes(work.partition)) {
-          roster.block(work, participant, DAMAGED)
+          context.block(work, participant, DAMAGED)
         }
       })
       roots.set(participant, of)

@@ -10,7 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 import { keyText } from '../../../../cluster/access/key-text'
 import { REDIS_NEEDS } from '../../../../cluster/access/needs/redis'
-import { needOf } from '../../demands'
+import { needOf } from '../../required-permissions'
 
 /**
  * Translates the rules of ACL SETUSER into changes of a user. A rule that would have to be enforced

@@ -8,8 +8,8 @@ import {
 } from '@cassiopeia/protocol'
 import { REDIS_NEEDS } from '../../../../cluster/access/needs/redis'
 import type { CommandSpec } from '../../command'
-import { needOf } from '../../demands'
 import { Double, type Reply } from '../../protocol/reply'
+import { needOf } from '../../required-permissions'
 import { PRIVILEGE_CATEGORY } from './acl-rules'
 
 /** Describes users, categories and refusals in the shapes that Redis 7.0 gives them. Pure. */

@@ -1,7 +1,7 @@
 import { largeList as large, smallList as list } from '@cassiopeia/collections'
 import { DataType } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../../services/keys/key-operation'
-import { type FormOperations, inForms } from '../../in-forms'
+import { type FormOperations, inForms } from '../../form-operations'
 import type { Reply } from '../../protocol/reply'
 
 /** The operations at the ends of a list, which plain, moving and blocking commands share. */

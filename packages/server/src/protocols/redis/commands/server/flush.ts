@@ -3,8 +3,8 @@ import { deleteKeys } from '../../../../replication/coordinator/delete-keys'
 import { oneOf, optional, word } from '../../arguments/command-arguments'
 import { commandRefused } from '../../check-command'
 import type { CommandSpec } from '../../command'
-import { mayFlush } from '../../demands'
 import { OK, type Reply } from '../../protocol/reply'
+import { mayFlush } from '../../required-permissions'
 import type { RespSession } from '../../resp-session'
 
 const MODE = optional(oneOf('mode', word('ASYNC'), word('SYNC')))

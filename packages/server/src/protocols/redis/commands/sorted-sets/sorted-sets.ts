@@ -16,7 +16,7 @@ import {
   parseScoreRange,
 } from '../../arguments/data-arguments'
 import type { CommandSpec, KeyPlan } from '../../command'
-import { inForms } from '../../in-forms'
+import { inForms } from '../../form-operations'
 import { keyCommandsOf } from '../../key-command'
 import { Double, Pairs, type Reply, same } from '../../protocol/reply'
 import { changingSorted, readingSorted } from './sorted-set-operations'

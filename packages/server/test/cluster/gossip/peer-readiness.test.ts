@@ -1,7 +1,7 @@
 import { pack } from '@cassiopeia/protocol'
 import { GossipCore } from '../../../src/cluster/gossip/gossip-core'
 import { GossipService } from '../../../src/cluster/gossip/gossip-service'
-import { MutualUse } from '../../../src/cluster/gossip/mutual-use'
+import { PeerReadiness } from '../../../src/cluster/gossip/peer-readiness'
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
 
 /** Three members as the first one sees them. */
@@ -12,7 +12,7 @@ function viewWith(live: readonly number[]): ClusterView {
 
 describe('mutual use', () => {
   it('mutual use: a member is dead: a node is ready once the others have noticed that, too', () => {
-    const use = new MutualUse()
+    const use = new PeerReadiness()
     const view = viewWith([0, 1])
     use.begin(0)
     expect(use.reason(view, 0)).toMatch('1 of 2 other nodes')
@@ -23,7 +23,7 @@ describe('mutual use', () => {
   })
 
   it('mutual use: the link to one member is broken, and another one uses it: the node is ready after a minute', () => {
-    const use = new MutualUse()
+    const use = new PeerReadiness()
     const view = viewWith([0, 1])
     use.begin(1_000)
     use.onReport('n1', [0, 1, 2])
@@ -49,7 +49,7 @@ describe('mutual use', () => {
       { ...sender, address: 'a:1', nodeId: 'n1' },
       pack({ type: 'ack', states: [], wanted: [] }),
     )
-    expect(service.mutualUse.reason(view, 0)).toMatch('2 of 2 other nodes')
+    expect(service.peerReadiness.reason(view, 0)).toMatch('2 of 2 other nodes')
     for (const [address, id] of [
       ['a:1', 'n1'],
       ['a:2', 'n2'],
@@ -59,6 +59,6 @@ describe('mutual use', () => {
         pack({ type: 'syn', digests: [], wallMs: 1 }),
       )
     }
-    expect(service.mutualUse.reason(view, 0)).toBeUndefined()
+    expect(service.peerReadiness.reason(view, 0)).toBeUndefined()
   })
 })

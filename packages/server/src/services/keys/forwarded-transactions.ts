@@ -16,7 +16,7 @@ export interface AwayTransaction<Reply> {
  * Their keys are read before they begin, so they could reach the home in any order. Those of one
  * line therefore wait for each other here.
  */
-export class AwayTransactions {
+export class ForwardedTransactions {
   /** Resolves when the last transaction of a line has ended. */
   private readonly ends = new WeakMap<object, Promise<unknown>>()
 

@@ -1,5 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
-import { TurnQueue } from '../../../../src/replication/paxos/proposer/turn-queue'
+import { ContendedLockQueue } from '../../../../src/replication/paxos/proposer/contended-lock-queue'
 
 const WAIT_MS = 1
 const HOLD_MS = 2
@@ -10,7 +10,7 @@ function open() {
     due.set(run, ms)
     return { cancel: () => void due.delete(run) }
   }
-  const queue = new TurnQueue({ after } as unknown as Timers)
+  const queue = new ContendedLockQueue({ after } as unknown as Timers)
   const answers: string[] = []
   return {
     queue,

@@ -8,7 +8,7 @@ import { ownKindOf } from '../unique/own-keys'
  * The end of a turn wakes only the first write that waits for each key. If all woke, each would run
  * its statements again in every turn, and n inserts with AUTOINCREMENT would cost n² runs.
  */
-export class Turns {
+export class KeyWriteLocks {
   private readonly taken = new Set<string>()
   /** The functions that wake the writes that wait for each key, the oldest first. */
   private readonly lines = new Map<string, Set<() => void>>()

@@ -13,7 +13,7 @@ import { findSubcommand } from './subcommands'
  * plays no part, so a refusal says nothing about a key. Pure.
  */
 
-export type Demand =
+export type RequiredPermission =
   | { readonly of: 'command'; readonly need: Need }
   /** To read and write all keys of the client's keyspace. */
   | { readonly of: 'keyspace' }
@@ -42,7 +42,11 @@ export function needOf(row: string): RedisNeed {
 }
 
 /** @throws ReplyError if the arguments are so wrong that the keys cannot be found. */
-export function demandsOf(row: string, spec: CommandSpec, args: readonly Buffer[]): Demand[] {
+export function requiredPermissions(
+  row: string,
+  spec: CommandSpec,
+  args: readonly Buffer[],
+): RequiredPermission[] {
   const need = READING_OPTIONS.get(row)?.(args) ? 'update' : needOf(row)
   if (need === 'channel') return channelsOf(row, args)
   if (row === 'flushdb' || row === 'flushall') return [{ of: 'keyspace' }]
@@ -51,13 +55,15 @@ export function demandsOf(row: string, spec: CommandSpec, args: readonly Buffer[
   const [first, others] = typeof need === 'string' ? [need, need] : need
   // A subcommand has one key, which is its first argument.
   const keys = row === spec.name ? keysOf(spec, args) : [args[1]!]
-  const demands = keys.map((name, i): Demand => ({ of: 'key', need: i ? others : first, name }))
+  const demands = keys.map(
+    (name, i): RequiredPermission => ({ of: 'key', need: i ? others : first, name }),
+  )
   for (const name of spec.prefixesIn?.(args) ?? []) demands.push({ of: 'key', need: 'read', name })
   return demands
 }
 
 export function isAllowed(
-  demand: Demand,
+  demand: RequiredPermission,
   permissions: Permissions,
   keyspace: ClientKeyspace,
 ): boolean {
@@ -85,7 +91,7 @@ export function mayFlush(permissions: Permissions, { prefix }: ClientKeyspace): 
   return permissions.mayRead(prefix) && permissions.mayWrite(prefix)
 }
 
-function channelsOf(row: string, args: readonly Buffer[]): Demand[] {
+function channelsOf(row: string, args: readonly Buffer[]): RequiredPermission[] {
   if (row === 'publish') return [{ of: 'publish', name: args[0]! }]
   const names = row.includes('|') ? args.slice(1) : args
   return names.map((name) => ({ of: row === 'psubscribe' ? 'pattern' : 'subscribe', name }))

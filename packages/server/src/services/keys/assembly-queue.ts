@@ -39,7 +39,7 @@ interface KeyTurns<Result> {
  * 3. A busy key rests after each. The rests of all keys add up, so together they leave the node
  *    most of its time. A reader rests for at most half of the time that it has left.
  */
-export class AssemblyTurns<Result> {
+export class AssemblyQueue<Result> {
   /** Both are by the key's bytes as latin1. The rest that ends first comes first. */
   private readonly keys = new KeyMap<KeyTurns<Result>>()
   private readonly restsUntilMs = new KeyMap<number>()

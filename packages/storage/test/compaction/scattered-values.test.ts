@@ -1,4 +1,4 @@
-import { gatheredFileBytes, pickScattered } from '../../src/compaction/scattered'
+import { gatheredFileBytes, pickScattered } from '../../src/compaction/scattered-values'
 import type { ManifestTable } from '../../src/manifest/format'
 import { type TableInfo, TableKind } from '../../src/table/table-info'
 

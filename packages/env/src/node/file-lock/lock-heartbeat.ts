@@ -111,7 +111,7 @@ export async function claimsToOwn(directory: string, id: string): Promise<boolea
   return text !== undefined && text !== '' && !text.startsWith(ASKER)
 }
 
-export class SignOfLife {
+export class LockHeartbeat {
   private descriptor = -1
   private isLocked = false
   private isOwner = false
@@ -135,9 +135,9 @@ export class SignOfLife {
     id: string,
     claim: string,
     { beatMs, silenceMs }: BeatTimes,
-  ): Promise<SignOfLife> {
+  ): Promise<LockHeartbeat> {
     const lease = new LockLease(new NodeClock(), silenceMs)
-    const sign = new SignOfLife(signPath(directory, id), claim, lease)
+    const sign = new LockHeartbeat(signPath(directory, id), claim, lease)
     // The system's lock comes first, because other processes check it once they have read the sign.
     sign.unlock = await holdExclusively(sign.path)
     try {

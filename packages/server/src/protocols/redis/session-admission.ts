@@ -26,7 +26,7 @@ function mayRefuse(spec: CommandSpec): boolean {
  * requests wait in the socket without a time limit: a bulk load relies on that, and looks the same
  * as a client that sends too much.
  */
-export class SessionTurn {
+export class SessionAdmission {
   /** Whether the request that waited is refused. The session then calls `takeRefusal`. */
   isRefused = false
   private readonly gate: RequestGate

@@ -1,7 +1,7 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
 /** A request for a turn. */
-export interface TurnCall {
+export interface ContendedLockCall {
   /** Unique among all nodes. */
   readonly id: string
   /** The hashes of the keys. */
@@ -13,19 +13,19 @@ export interface TurnCall {
 }
 
 /** 'free': the turn has begun without a wait. 'waited': after one. 'busy': it has not come. */
-export type TurnAnswer = 'free' | 'waited' | 'busy'
+export type ContendedLockAnswer = 'free' | 'waited' | 'busy'
 
-export interface TurnPeer {
-  take(call: TurnCall): Promise<TurnAnswer>
+export interface ContendedLockPeer {
+  take(call: ContendedLockCall): Promise<ContendedLockAnswer>
   /** Ends a turn, or withdraws the request for it. */
-  end(call: Pick<TurnCall, 'id'>): Promise<unknown>
+  end(call: Pick<ContendedLockCall, 'id'>): Promise<unknown>
 }
 
 interface Entry {
-  readonly call: TurnCall
+  readonly call: ContendedLockCall
   readonly isLost: () => boolean
   readonly hashes: ReadonlySet<number>
-  readonly answer: (answer: TurnAnswer) => void
+  readonly answer: (answer: ContendedLockAnswer) => void
   timer: Timer
   hasBegun: boolean
 }
@@ -34,10 +34,10 @@ interface Entry {
 const ENTRIES_MAX = 4_096
 
 /**
- * Gives out the turns of `turns.ts`. A request is granted once no earlier one shares a key with it.
+ * Gives out the turns of `contended-key-locks.ts`. A request is granted once no earlier one shares a key with it.
  * It gets all its keys together, so requests never wait for each other in a circle.
  */
-export class TurnQueue implements TurnPeer {
+export class ContendedLockQueue implements ContendedLockPeer {
   private readonly entries = new Map<string, Entry>()
   /** The requests for each hash. The oldest is first. */
   private readonly lines = new Map<number, Entry[]>()
@@ -48,7 +48,7 @@ export class TurnQueue implements TurnPeer {
    * @param isLost Whether the caller's node is lost. Its turn then ends as soon as it begins.
    *   Otherwise each request of a lost datacenter would delay all others for `holdMs`.
    */
-  async take(call: TurnCall, isLost = () => false): Promise<TurnAnswer> {
+  async take(call: ContendedLockCall, isLost = () => false): Promise<ContendedLockAnswer> {
     if (this.entries.size >= ENTRIES_MAX || this.entries.has(call.id)) return 'free'
     return new Promise((answer) => {
       const timer = this.timers.after(call.waitMs, () => this.remove(call.id))
@@ -60,7 +60,7 @@ export class TurnQueue implements TurnPeer {
     })
   }
 
-  async end({ id }: Pick<TurnCall, 'id'>): Promise<null> {
+  async end({ id }: Pick<ContendedLockCall, 'id'>): Promise<null> {
     this.remove(id)
     return null
   }
@@ -75,7 +75,7 @@ export class TurnQueue implements TurnPeer {
     this.lines.clear()
   }
 
-  private beginIfFirst(entry: Entry, answer: TurnAnswer): void {
+  private beginIfFirst(entry: Entry, answer: ContendedLockAnswer): void {
     if (entry.hasBegun) return
     for (const hash of entry.hashes) if (this.lines.get(hash)![0] !== entry) return
     entry.hasBegun = true

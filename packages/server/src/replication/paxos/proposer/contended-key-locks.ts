@@ -3,12 +3,19 @@ import { keyHash } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import { PeerInterface } from '../../../cluster/topology/peer-interface'
-import { type TurnAnswer, type TurnPeer, TurnQueue } from './turn-queue'
+import {
+  type ContendedLockAnswer,
+  type ContendedLockPeer,
+  ContendedLockQueue,
+} from './contended-lock-queue'
 
 /**
  * Orders the nodes that contend for keys in a home of several datacenters. There, any later prepare
  * undoes a round for a whole long round trip, and a transaction needs several rounds in a row. Its
  * unlocks are refused too, so its locks stay, and the rounds of their waiters refuse further ones.
+ *
+ * The holder of a `ContendedKeyLock` has the *turn* on its keys. "Lock" alone means the lock of a
+ * transaction, which is stored in a cell.
  *
  * 1. A key is contended for `CONTENDED_MS` after a conflict, or after a wait for its turn.
  * 2. A node asks for a turn before a transaction's attempt on such keys, and before any other round
@@ -45,7 +52,7 @@ const ANSWER_MS = 1_000
 const isId = (id: unknown) => typeof id === 'string' && id.length <= 64
 const isTime = (ms: unknown) => typeof ms === 'number' && ms >= 0 && ms <= TIME_MS_MAX
 
-const TURN_PEERS = new PeerInterface<TurnPeer>({
+const LOCK_PEERS = new PeerInterface<ContendedLockPeer>({
   take: {
     method: 'serial-turn',
     timeoutMs: ({ waitMs }) => waitMs + ANSWER_MS,
@@ -60,7 +67,7 @@ const TURN_PEERS = new PeerInterface<TurnPeer>({
   end: { method: 'serial-turn-end', timeoutMs: ANSWER_MS, isCall: ({ id }) => isId(id) },
 })
 
-export interface TurnsParts {
+export interface ContendedKeyLocksParts {
   readonly isWide: (key: Buffer) => boolean
   /** Returns the node that gives the turns for these keys. Undefined if it is this one. */
   readonly giverFor: (keys: readonly Buffer[]) => PeerLink | undefined
@@ -73,7 +80,7 @@ export interface TurnsParts {
 }
 
 /** A request of this node for a turn. */
-export interface Turn {
+export interface ContendedKeyLock {
   /** Resolves to whether the caller may go on. False: other nodes had the keys all the time. */
   readonly begun: Promise<boolean>
   /** Ends the turn, or withdraws the request. It must be called once in either case. */
@@ -81,23 +88,23 @@ export interface Turn {
 }
 
 /** See the top of this file. */
-export class Turns {
-  private readonly queue: TurnQueue
+export class ContendedKeyLocks {
+  private readonly queue: ContendedLockQueue
   /** Until when each key is contended, by its hash. The oldest is first. */
   private readonly untilMs = new Map<number, number>()
 
-  constructor(private readonly parts: TurnsParts) {
-    this.queue = new TurnQueue(parts.timers)
+  constructor(private readonly parts: ContendedKeyLocksParts) {
+    this.queue = new ContendedLockQueue(parts.timers)
   }
 
   /** Serves another node's call. @returns undefined if the method is not about turns. */
   answer(from: string, method: string, params: unknown): Promise<unknown> | undefined {
-    if (!TURN_PEERS.has(method)) return undefined
-    const own: TurnPeer = {
+    if (!LOCK_PEERS.has(method)) return undefined
+    const own: ContendedLockPeer = {
       take: (call) => this.queue.take(call, () => !this.parts.isLive(from)),
       end: (call) => this.queue.end(call),
     }
-    return TURN_PEERS.answer(own, method, params)
+    return LOCK_PEERS.answer(own, method, params)
   }
 
   close(): void {
@@ -116,7 +123,7 @@ export class Turns {
   }
 
   /** Asks for a turn on the keys that are contended. @returns undefined if none is. */
-  ask(keys: Iterable<Buffer>, waitMs: number): Turn | undefined {
+  ask(keys: Iterable<Buffer>, waitMs: number): ContendedKeyLock | undefined {
     const { giverFor, newId, tripMs, calls, time } = this.parts
     const all = [...keys].filter((key) => this.isContended(key))
     if (all.length === 0) return undefined
@@ -127,7 +134,7 @@ export class Turns {
     const untilMs = time.refresh() + waitMs
     let link = giverFor(contended)
     let isEnded = false
-    const giver = () => (link === undefined ? this.queue : TURN_PEERS.remote(calls, link))
+    const giver = () => (link === undefined ? this.queue : LOCK_PEERS.remote(calls, link))
     const take = () => {
       const leftMs = Math.min(TIME_MS_MAX, Math.max(1, untilMs - time.nowMs))
       return giver().take({ id, hashes, waitMs: leftMs, holdMs })
@@ -139,7 +146,7 @@ export class Turns {
       link = next
       return take()
     }
-    const onAnswer = (answer: TurnAnswer) => {
+    const onAnswer = (answer: ContendedLockAnswer) => {
       if (answer !== 'free') for (const hash of hashes) this.note(hash)
       return answer !== 'busy'
     }

@@ -2,7 +2,7 @@ import { type CassioError, type StoredValue, ValueKind } from '@cassiopeia/proto
 import { byTier } from '../../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../../src'
 import type { KeyState } from '../../../../src/replication/paxos/operations/advance'
-import { TurnQueue } from '../../../../src/replication/paxos/proposer/turn-queue'
+import { ContendedLockQueue } from '../../../../src/replication/paxos/proposer/contended-lock-queue'
 import type { TransactionView } from '../../../../src/replication/transactions/transaction-view'
 import { type Internal, partsOf } from '../../transactions/internals'
 import { withScene } from '../home/home-scene'
@@ -43,7 +43,7 @@ function giverIn(cluster: SimulatedCluster): number {
 
 /** Asks for a turn, and never ends it. */
 function askIn(cluster: SimulatedCluster, node: number): Promise<boolean> {
-  return partsOf(cluster, node).serial.home.turns.ask(KEYS, 60_000).begun
+  return partsOf(cluster, node).serial.home.contendedLocks.ask(KEYS, 60_000).begun
 }
 
 /** Has each node repeat an operation. @returns how many have succeeded. */
@@ -116,7 +116,7 @@ test.each([0, 1])(
   async (count) => {
     await withScene(async (_, cluster) => {
       noteContended(cluster)
-      const take = jest.spyOn(TurnQueue.prototype, 'take')
+      const take = jest.spyOn(ContendedLockQueue.prototype, 'take')
       const first = growBoth(partsOf(cluster, 1), 7_000, KEYS.slice(0, count))
       await cluster.advance(10)
       await cluster.run(Promise.all([first, growBoth(partsOf(cluster, 2), 7_000)]))
@@ -149,15 +149,15 @@ test('turns: the home shrinks to one datacenter: its keys no longer count as con
   await withScene(async (_, cluster) => {
     const { home } = partsOf(cluster, 1).serial
     noteContended(cluster)
-    expect(home.turns.isContended(KEYS[0])).toBe(true)
+    expect(home.contendedLocks.isContended(KEYS[0])).toBe(true)
     jest.spyOn(home, 'isWide').mockReturnValue(false)
-    expect(home.turns.ask(KEYS, 1_000)).toBeUndefined()
+    expect(home.contendedLocks.ask(KEYS, 1_000)).toBeUndefined()
   }, WIDE)
 })
 
 test('turns: the home is one datacenter: no node asks for one', async () => {
   await withScene(async (_, cluster) => {
-    const take = jest.spyOn(TurnQueue.prototype, 'take')
+    const take = jest.spyOn(ContendedLockQueue.prototype, 'take')
     expect(await contend(cluster, [0, 1, 2], 3, (parts) => growBoth(parts, 5_000))).toBe(9)
     expect(take).not.toHaveBeenCalled()
   })

@@ -30,7 +30,7 @@ export interface Comparison {
 export const DAMAGED = 'a damaged block lies in the partition'
 
 /** The state that a session's steps share: plan, replicas, and the outcome of each partition. */
-export class Roster {
+export class RepairContext {
   /** The limits that decide which cells count, as parameters of the calls to replicas. */
   readonly limits: { readonly cutoffMs: number; readonly judgedMs?: number }
   private readonly outcomes = new Map<number, PartitionOutcome>()

@@ -1,4 +1,4 @@
-import { UnsentOutput } from '../../../src/services/sql/unsent'
+import { UnsentOutput } from '../../../src/services/sql/unsent-output'
 
 const MIB = 1024 * 1024
 

@@ -1,4 +1,4 @@
-import { AssemblyTurns, REST_MS_MAX } from '../../../src/services/keys/assembly-turns'
+import { AssemblyQueue, REST_MS_MAX } from '../../../src/services/keys/assembly-queue'
 
 /** Runs assemblies that take a given time, by a clock that jumps to the next timer. */
 class World {
@@ -6,7 +6,7 @@ class World {
   readonly runs: string[] = []
   private nowMs = 0
   private readonly timers = new Set<{ atMs: number; fire: () => void }>()
-  readonly turns = new AssemblyTurns<number>(
+  readonly turns = new AssemblyQueue<number>(
     { after: this.after.bind(this) } as never,
     () => this.nowMs,
   )

@@ -18,7 +18,7 @@ type UsesSeat = (seat: number) => boolean
  * after the start. Later, a broken link between two nodes would otherwise make both unready,
  * although both can serve requests through the third.
  */
-export class MutualUse {
+export class PeerReadiness {
   /** By node id: whether the node uses a seat; undefined if its release does not say. */
   private readonly reported = new Map<string, UsesSeat | undefined>()
   private wasComplete = false
