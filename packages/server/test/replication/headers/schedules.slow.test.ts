@@ -80,7 +80,7 @@ class Scene {
 
   /** Records a call for each long scan of a node. */
   countScans(node: number) {
-    return jest.spyOn(this.serial(node).headers.turns, 'run')
+    return jest.spyOn(this.serial(node).headers.scanLimit, 'run')
   }
 
   /** Delays all slices of a node. */
