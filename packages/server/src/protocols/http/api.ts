@@ -73,6 +73,8 @@ export class Api {
       checkHeaders(request)
       if (found === undefined) throw this.notFound(method, path)
       const { route } = found
+      const headers = route.commonHeaders?.()
+      for (const header in headers) exchange.response.setHeader(header, headers[header]!)
       exchange.hasEvents = hasEvents(route, exchange.header('accept'))
       const isChange = method !== 'GET' && method !== 'HEAD'
       const name = this.names.get(route)!

@@ -60,6 +60,16 @@ describe('http: uploads', () => {
     })
   })
 
+  test('http uploads: refused by a read-only node: the answer names the protocol', async () => {
+    await withCluster(
+      { nodes: 1, seed: 'read-only', node: { readOnly: true } },
+      async (cluster) => {
+        const { status, headers } = await begin(cluster, { 'Upload-Length': '1' })
+        expect([status, headers['tus-resumable']]).toEqual([503, '1.0.0'])
+      },
+    )
+  })
+
   test.each([
     ['photo.jpg', '', 'image/jpeg'],
     ['notes', '', 'text/plain'],

@@ -35,6 +35,8 @@ export interface Route<P extends Parameters = Parameters> {
   readonly use?: KeyUse
   /** The other headers that the route supports, from HTTP or another protocol. */
   readonly headers?: Readonly<Record<string, string | HeaderDoc>>
+  /** Headers of every answer, also of a refusal that comes before `run`. */
+  readonly commonHeaders?: () => Readonly<Record<string, string | number>>
   readonly body?: Readonly<Record<string, Schema>>
   /** Whether the request must have a body. */
   readonly needsBody?: boolean

@@ -214,17 +214,9 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     }),
   )
 
-  /** Adds the headers of the protocol to every answer, including errors. */
-  function speaking(each: Route): Route {
-    const run: Route['run'] = (exchange, parameters) => {
-      const headers = { ...TUS, 'Tus-Max-Size': files.bytesMax }
-      for (const [name, value] of Object.entries(headers)) exchange.response.setHeader(name, value)
-      return each.run(exchange, parameters)
-    }
-    return { ...each, run }
-  }
-
-  return [create, look, patch, del, disguised, ...abilities].map(speaking)
+  const commonHeaders = () => ({ ...TUS, 'Tus-Max-Size': files.bytesMax })
+  const routes = [create, look, patch, del, disguised, ...abilities]
+  return routes.map((each) => ({ ...each, commonHeaders }))
 }
 
 const UPLOAD = Object.freeze({
