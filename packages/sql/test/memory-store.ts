@@ -33,6 +33,8 @@ export class MemoryStore implements SqlStore {
   delayMs = 5
   /** Watches drop all changes while this is set, and report a gap afterwards. */
   isCutOff = false
+  /** Watches give no answer until this promise resolves. */
+  paused: Promise<void> | undefined
   calls = { read: 0, commit: 0, scan: 0 }
   private readonly watchers = new Set<Watcher>()
   private counter = 0
@@ -130,6 +132,7 @@ export class MemoryStore implements SqlStore {
       ...watcher.queue.map(({ dueMs }) => dueMs - clock.monotonicMs()),
     )
     await watcher.rest.sleep(Math.max(0, leftMs))
+    await this.paused
     while (this.isCutOff) await sleep(this.ports.timers, 100)
     const nowMs = clock.monotonicMs()
     const cells = watcher.queue.filter(({ dueMs }) => dueMs <= nowMs + 0.01).map(({ cell }) => cell)

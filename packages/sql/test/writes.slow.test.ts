@@ -59,8 +59,14 @@ describe('sql: writes', () => {
   test('sql: a stale view: the write uses the current row, also if it seems to change nothing', () =>
     inWorld(async (world) => {
       await world.write("INSERT INTO users VALUES (1, 'a', 1)")
-      world.store.isCutOff = true
-      world.store.set('sql/users/1', { id: 1, name: 'b', score: 10 })
+      const { store } = world
+      const { commit } = store
+      store.commit = (params) => {
+        store.commit = commit
+        store.isCutOff = true
+        store.set('sql/users/1', { id: 1, name: 'b', score: 10 })
+        return store.commit(params)
+      }
       const { runs, seen } = await world.write("UPDATE users SET name = 'a' WHERE id = 1")
       expect([runs, world.stored('sql/users/1')]).toEqual([2, { id: 1, name: 'a', score: 10 }])
       const params = { sql: 'SELECT score FROM users', after: seen, timeoutMs: 1_000 }
@@ -71,6 +77,7 @@ describe('sql: writes', () => {
 
   test.each([
     ['DELETE FROM users WHERE id = 2', 1],
+    ['UPDATE users SET score = 5 WHERE id = 1', 1],
     ['UPDATE users SET score = 5 WHERE id = 1 AND score = 1', 1],
     ["UPDATE users SET score = 5 WHERE name = 'a'", 2],
     ["INSERT INTO users VALUES (3, 'c', 0)", 1],
@@ -204,10 +211,10 @@ describe('sql: the view', () => {
       const { seen: first } = await world.write("INSERT INTO users VALUES (1, 'a', 0)")
       const other = world.open()
       await other.query({ sql: 'SELECT 1', after: first })
-      store.report('sql/users/1', { id: 1, name: 'loser', score: 0 })
       // Both views get the loser's row and then nothing, while the write commits on the old stamp.
       const commit = store.commit.bind(store)
       store.commit = async (params) => {
+        store.report('sql/users/1', { id: 1, name: 'loser', score: 0 })
         await world.sleep(100)
         store.isCutOff = true
         return commit(params)

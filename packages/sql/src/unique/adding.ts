@@ -39,7 +39,7 @@ import { retreatOf } from './retreat'
  * The lease needs only clocks that run at about the same rate.
  */
 
-/** A view that follows the cluster is at most 6 s stale, so few writes outlast this. */
+/** Few writes outlast this time. It must not shrink, because earlier releases count on it. */
 export const SCHEMA_LEASE_MS = 7_000
 /** The grants for the schema cover this key, and views ignore it. */
 const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.checking`)

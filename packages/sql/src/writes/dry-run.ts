@@ -44,8 +44,6 @@ export interface DryRun {
   readonly results: SqlWriteResult[]
   /** The rows come first. */
   readonly touched: TouchedKey[]
-  /** Whether a row may have had a unique value only for a moment. No claim checks such a value. */
-  readonly hasPassingValues: boolean
   /** If set, the run has no result, and must be repeated once it has this. */
   readonly lacks?: MissingReads
 }
@@ -61,8 +59,6 @@ interface ChangedRow {
   readonly table: Table
   readonly key: SqlValue[]
   wasDeleted: boolean
-  /** How often the hook has reported it: once for an insert or delete, twice for an update. */
-  reports: number
 }
 
 /** Ends a dry run before a statement for which the view may be too stale. */
@@ -89,7 +85,6 @@ export function dryRun(
   const changed = new Map<string, ChangedRow>()
   /** Whether the value is skipped, for each correction that has replaced the view's version. */
   const replaced = new Map<string, boolean>()
-  let hasPassingValues = false
   let runningSql = ''
   const onChange = (name: string, valueAt: (column: number) => SqlValue, isDelete: boolean) => {
     const table = tables.schema.tables.get(name)!
@@ -105,9 +100,8 @@ export function dryRun(
     const row = rowKey(table, key)
     const isDuplicate = tables.duplicates.isSkipped(row) && !replaced.has(row) && !changed.has(row)
     if (isDuplicate && !replacesByKey(runningSql, table)) throw keyOfSkippedRow(table, row)
-    const { wasDeleted = false, reports = 0 } = changed.get(row) ?? {}
-    changed.set(row, { table, key, wasDeleted: isDelete || wasDeleted, reports: reports + 1 })
-    hasPassingValues ||= reports >= (isDelete ? 1 : 2) && claimedOf(table).length > 0
+    const { wasDeleted = false } = changed.get(row) ?? {}
+    changed.set(row, { table, key, wasDeleted: isDelete || wasDeleted })
     if (changed.size > WRITE_KEYS_MAX) throw tooManyRows(table)
   }
   const budget = budgetOf(limits.resultRowsMax, limits.resultBytesMax)
@@ -156,7 +150,7 @@ export function dryRun(
       own.push(...writes)
     }
     for (const write of own) touched.push(touchedOwn(tables, write, current.get(write.name)))
-    return { results, touched, hasPassingValues }
+    return { results, touched }
   } catch (error) {
     if (error instanceof TooStale) return lacking([], error.currentMs)
     throw error
@@ -167,7 +161,7 @@ export function dryRun(
 
 function lacking(names: readonly string[], currentMs?: number): DryRun {
   const lacks = { names, ...(currentMs !== undefined && { currentMs }) }
-  return { results: [], touched: [], hasPassingValues: false, lacks }
+  return { results: [], touched: [], lacks }
 }
 
 /**

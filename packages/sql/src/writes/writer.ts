@@ -11,7 +11,6 @@ import type { Deadline, Statements } from '../statements/statements'
 import { checkLease } from '../unique/adding'
 import { holderIn, ownKindOf } from '../unique/own-keys'
 import type { ViewOwner } from '../view/view'
-import { isByKey } from './by-key'
 import { type Correction, type DryRun, dryRun, type WriteRequest } from './dry-run'
 import { KeyWriteLocks } from './key-write-locks'
 import { formatSeen, NOTHING_SEEN, type SeenToken, seenOf } from './seen'
@@ -22,7 +21,7 @@ export interface WriterOwner
   extends Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'> {
   /** Calls `run` as soon as the view is ready for the request. */
   whenReady<Result>(
-    request: WriteRequest & { readonly currentMs: number | undefined },
+    request: WriteRequest & { readonly currentMs: number },
     run: (statements: Statements) => Result,
   ): Promise<Result>
   /** Resolves when the view has a write, or at the deadline. It never fails. */
@@ -35,8 +34,6 @@ const READS_IN_FLIGHT_MAX = 64
 /** After this many conflicts a write pauses between its runs, up to `PAUSE_MS_MAX`. */
 const CONFLICTS_WITHOUT_PAUSE = 2
 const PAUSE_MS_MAX = 100
-/** A view that follows the cluster is never staler than this. Beyond it, step 0 is not skipped. */
-const USUAL_STALE_MS = 6_000
 
 /**
  * Turns statements into a transaction of the cluster.
@@ -50,9 +47,6 @@ const USUAL_STALE_MS = 6_000
  * 3. If a stamp differs, read the keys, and go back to 1 with these rows in place of the view's.
  * 4. Read the new stamp of one key, and wait until the view has the write.
  *
- * Step 0 takes a request to each node. Statements that read only the rows that they change
- * (`isByKey`) skip it, unless one of them fails or changes nothing.
- *
  * UNIQUE and AUTOINCREMENT add keys to the same transaction: see `claims.ts` and `sequence.ts`.
  *
  * Writes of this view that change the same key take turns, since all but one would lose step 2.
@@ -62,13 +56,11 @@ export class Writer {
   private readonly keyLocks: KeyWriteLocks
   private running = 0
 
-  private readonly trustsKeys: boolean
   private readonly conflictsWithoutPause: number
 
   constructor(private readonly owner: WriterOwner) {
     const tuning = tuningOf(owner.ports)
     this.keyLocks = new KeyWriteLocks(owner.ports)
-    this.trustsKeys = tuning.uses('sql.by-key')
     this.conflictsWithoutPause = tuning.threshold('sql.conflicts', CONFLICTS_WITHOUT_PAUSE, 0)
   }
 
@@ -89,7 +81,7 @@ export class Writer {
     const { deadline } = request
     const corrections = new Map<string, Correction>()
     const beganMs = owner.ports.clock.monotonicMs()
-    let currentMs = this.trustsKeys ? undefined : beganMs
+    let currentMs = beganMs
     let runs = 0
     let conflicts = 0
     let endTurn: (() => void) | undefined
@@ -101,10 +93,7 @@ export class Writer {
         const tried = await owner.whenReady({ ...request, currentMs }, (statements) => {
           endTurn?.()
           endTurn = undefined
-          const run = () => dryRun(statements, request, corrections, owner)
-          const isCurrent = currentMs !== undefined
-          const trial = isCurrent ? run() : this.runByKeys(statements, request, beganMs, run)
-          if (trial === undefined) return undefined
+          const trial = dryRun(statements, request, corrections, owner)
           endTurn = this.keyLocks.take(trial.touched.map(({ name }) => name))
           const { view } = statements
           const names = trial.lacks?.names ?? trial.touched.map(({ name }) => name)
@@ -114,10 +103,6 @@ export class Writer {
         })
         passOn?.()
         passOn = undefined
-        if (tried === undefined) {
-          currentMs = beganMs
-          continue
-        }
         const { trial, names, viewStamps, lease } = tried
         const { results, touched, lacks } = trial
         if (lacks !== undefined) {
@@ -166,27 +151,6 @@ export class Writer {
     })
     if (errors.length > 0) throw errors[0]
     if (holders.size > 0) await this.read([...holders], [], corrections, leftMs)
-  }
-
-  /** Runs the statements without step 0. @returns undefined if their result needs that step. */
-  private runByKeys(
-    { view }: Statements,
-    { statements }: WriteRequest,
-    beganMs: number,
-    run: () => DryRun,
-  ): DryRun | undefined {
-    // The commit does not check the schema, so the view must at least be following the cluster.
-    if (beganMs - view.state.currentMs > USUAL_STALE_MS) return undefined
-    const texts = new Set(statements.map(({ sql }) => sql))
-    if (![...texts].every((sql) => isByKey(sql, view.tables.schema))) return undefined
-    try {
-      const trial = run()
-      const hasChanged = trial.results.every(({ rowsAffected }) => rowsAffected > 0)
-      return hasChanged && !trial.hasPassingValues ? trial : undefined
-    } catch (error) {
-      if ((error as CassioError).code !== 'CASSIO_INVALID' || view.db.isBroken) throw error
-      return undefined
-    }
   }
 
   /** @returns undefined after a conflict. */

@@ -1,6 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import { accessTo, failure, type World } from '../world'
-import { heldClaims, USERS, withTwoViews, writeAt } from './support'
+import { heldClaims, USERS, withTwoViews, writeDuring } from './support'
 
 const PLAIN = USERS.replace(' UNIQUE', '')
 const INDEXED = `${PLAIN}; CREATE UNIQUE INDEX by_email ON users (email)`
@@ -167,15 +167,13 @@ describe('sql: adding and dropping a UNIQUE', () => {
 
   test('sql: a view gets the schema before an older row: it writes only once it has the row', () =>
     withTwoViews(async (world, other) => {
-      world.store.delayMs = 1_000
-      world.store.set('sql/users/1', { id: 1, email: 'a' })
-      world.store.delayMs = 1
-      const stored = world.store.keys.get('sql/.schema')!
-      world.store.set(
-        'sql/.schema',
-        stored.value!.bytes.toString().replace('email TEXT', '$& UNIQUE'),
-      )
-      await world.sleep(10)
-      expect(await failure(writeAt(other, insert(2, 'a')))).toMatch('UNIQUE')
+      const stored = world.store.keys.get('sql/.schema')!.value!.bytes.toString()
+      const { outcome } = await writeDuring(world, other, insert(2, 'a'), () => {
+        world.store.delayMs = 1_000
+        world.store.set('sql/users/1', { id: 1, email: 'a' })
+        world.store.delayMs = 1
+        world.store.set('sql/.schema', stored.replace('email TEXT', '$& UNIQUE'))
+      })
+      expect(await outcome).toMatch('UNIQUE')
     }, PLAIN))
 })

@@ -43,20 +43,6 @@ describe('sql: UNIQUE', () => {
       expect(await world.rows('SELECT email, n FROM users')).toEqual([['a', 12]])
     }))
 
-  test.each([
-    [["INSERT INTO users VALUES (2, 'a', 0) ON CONFLICT DO UPDATE SET n = 7"]],
-    [["REPLACE INTO users VALUES (3, 'a', 0)", 'DELETE FROM users WHERE id = 3']],
-  ])('sql: a view that lacks the row of a value: %j waits for it', (texts) =>
-    withTwoViews(async (world, other) => {
-      await world.write("INSERT INTO users VALUES (2, 'b', 0)")
-      await world.sleep(100)
-      world.store.isCutOff = true
-      const statements = [{ sql: "INSERT INTO users VALUES (1, 'a', 0)" }]
-      await other.write({ statements, timeoutMs: 100 })
-      expect(await failure(world.write(...texts))).toMatch('could not confirm')
-    }),
-  )
-
   test('sql: the row of a claim is deleted, changed or expired outside SQL: its value is free', () =>
     withTwoViews(async (world) => {
       await world.write(

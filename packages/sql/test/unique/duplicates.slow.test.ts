@@ -1,6 +1,6 @@
 import { seeds } from '../../../../test/seed'
 import { failure, inWorld, Replay, unordered } from '../world'
-import { withTwoViews } from './support'
+import { withTwoViews, writeDuring } from './support'
 
 const ALL = 'SELECT id, email FROM users ORDER BY id'
 
@@ -46,13 +46,15 @@ describe('sql: rows with equal unique values in a view', () => {
   test('sql: a value arrives before its release: a write waits instead of missing the row', () =>
     withTwoViews(async (world) => {
       await world.write("INSERT INTO users (id, email) VALUES (1, 'a'), (2, 'b')")
-      world.store.delayMs = 2_000
-      world.store.set('sql/users/1', { id: 1, email: 'c' })
-      world.store.delayMs = 1
-      world.store.set('sql/users/2', { id: 2, email: 'a' })
-      await world.sleep(10)
+      const sql = "INSERT INTO users VALUES (2, 'z', 0)"
+      const { outcome } = await writeDuring(world, world.sql, sql, () => {
+        world.store.delayMs = 2_000
+        world.store.set('sql/users/1', { id: 1, email: 'c' })
+        world.store.delayMs = 1
+        world.store.set('sql/users/2', { id: 2, email: 'a' })
+      })
       expect(await world.rows(ALL)).toEqual([[1, 'a']])
-      expect(await failure(world.write("INSERT INTO users VALUES (2, 'z', 0)"))).toMatch('users.id')
+      expect(await outcome).toMatch('users.id')
       expect((await world.rows(ALL)).join(' ')).toBe('1,c 2,a')
     }))
 

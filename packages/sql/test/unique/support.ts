@@ -1,9 +1,9 @@
 import type { SqlEngine } from '../../src'
-import { inWorld, type World } from '../world'
+import { failure, inWorld, type World } from '../world'
 
 export const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT UNIQUE, n INTEGER)'
 
-/** Runs a test with two views that have the schema, and may use the shortcut for keys. */
+/** Runs a test with two views that have the schema. */
 export function withTwoViews(
   body: (world: World, other: SqlEngine) => Promise<void>,
   schema = USERS,
@@ -18,6 +18,29 @@ export function withTwoViews(
 
 export function writeAt(engine: SqlEngine, ...texts: string[]) {
   return engine.write({ statements: texts.map((sql) => ({ sql })) })
+}
+
+/**
+ * Begins a write, and calls `change` while the write waits for its view. The changes are newer than
+ * the write, so the view counts as current without them.
+ */
+export async function writeDuring(
+  world: World,
+  engine: SqlEngine,
+  sql: string,
+  change: () => void,
+) {
+  let resume!: () => void
+  world.store.paused = new Promise((resolve) => {
+    resume = resolve
+  })
+  const outcome = failure(writeAt(engine, sql))
+  await world.sleep(2)
+  change()
+  await world.sleep(10)
+  resume()
+  await world.sleep(1)
+  return { outcome }
 }
 
 /** The claims that name a row. */

@@ -5,7 +5,6 @@ import {
   errorToWire,
   type TransactionParams,
 } from '@cassiopeia/protocol'
-import { usesShortcut } from '../../base/common/shortcuts'
 import type { Login } from '../../cluster/access/login'
 import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
@@ -104,7 +103,7 @@ export class NodeView {
 
   constructor(
     private readonly node: NodeContext,
-    ports: Pick<Ports, 'workers' | 'random' | 'tuning'>,
+    ports: Pick<Ports, 'workers' | 'random'>,
     level: WatchLevel,
   ) {
     const { workers, random } = ports
@@ -115,7 +114,6 @@ export class NodeView {
       sqlite: readSqliteBinary(),
       bytesMax: node.settings.sqlBytesMax,
       seed: random.bytes(16).toString('hex'),
-      trustsKeys: usesShortcut(ports, 'sql.by-key'),
     }
     this.worker = workers.start(sqlEntry)
     const running = this.worker.run(job, {

@@ -56,7 +56,7 @@ export class SqlService {
 
   constructor(
     private readonly node: NodeContext,
-    private readonly ports: Pick<Ports, 'workers' | 'random' | 'tuning'>,
+    private readonly ports: Pick<Ports, 'workers' | 'random'>,
   ) {
     this.total = { bytes: 0, bytesMax: node.settings.memory.limits.sqlResults }
     this.feeds = new SqlFeeds(node.transport.timers, this.total)

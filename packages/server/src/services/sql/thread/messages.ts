@@ -8,8 +8,6 @@ export interface ViewJob {
   readonly sqlite: Uint8Array
   readonly bytesMax: number
   readonly seed: string
-  /** Whether the shortcut 'sql.by-key' is on. */
-  readonly trustsKeys: boolean
 }
 
 /** The encoding of answers and events: `PackedSql` for the SDK, or the JSON of HTTP. */

@@ -63,12 +63,11 @@ class ViewThread {
 
   private openEngine(): SqlEngine {
     const { clock, timers } = this.context
-    const { sqlite, bytesMax, seed, trustsKeys } = this.job
+    const { sqlite, bytesMax, seed } = this.job
     const ports = {
       clock: { monotonicMs: () => this.nowMs(), wallMs: () => clock.wallMs() },
       timers,
       random: new KeyedRandom(seed, 'sql'),
-      tuning: { threshold: (_name: string, usual: number) => usual, uses: () => trustsKeys },
     }
     const onProblem = ({ message }: Error) => this.send({ type: 'problem', reason: message })
     return new SqlEngine(this.store, sqlite, ports, { bytesMax, onProblem })
