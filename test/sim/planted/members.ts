@@ -13,7 +13,6 @@ import { Operation } from '../../../packages/server/src/replication/coordinator/
 import { WriteCore } from '../../../packages/server/src/replication/coordinator/write-core'
 import { AntiEntropy } from '../../../packages/server/src/replication/repair/anti-entropy'
 import { LocalRepairPeer } from '../../../packages/server/src/replication/repair/local-repair-peer'
-import { MovedDifferences } from '../../../packages/server/src/replication/repair/moved-differences'
 import { RepairSession } from '../../../packages/server/src/replication/repair/repair-session'
 import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
@@ -179,26 +178,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     suites: ['test/linearizable/worlds'],
     tests: 'replaced',
     seedsFactor: 4,
-    plant: () => replace(MovedDifferences, 'among', () => async () => new Map()),
-  },
-  {
-    rig: 'tests',
-    name: 'a replica that cannot sum up what it holds counts as equal',
-    suites: ['packages/server/test/replication/repair/moved-differences'],
-    plant: () =>
-      replace(
-        MovedDifferences,
-        'compare',
-        (compare) =>
-          async function (this: unknown, ...args: [unknown, Map<unknown, { sumsUp?: boolean }[]>]) {
-            const suspects = await compare.apply(this, args)
-            const [, differing] = args
-            for (const [work, from] of differing) {
-              if (from.some(({ sumsUp }) => sumsUp !== true)) differing.delete(work)
-            }
-            return suspects
-          },
-      ),
+    plant: () => replace(RepairSession, 'copyByKeys', () => async () => {}),
   },
   {
     name: 'what a node held of a partition stays when it leaves and joins',

@@ -108,15 +108,13 @@ export class PeerLink implements LinkOwner {
   isSerial: boolean | undefined
   /** Whether the peer hands over its promises when replicas change. */
   movesPromises = false
-  /** Whether the peer knows the call `repair-sums`. */
-  sumsUp = false
   /** Whether the peer reads short cursors of watches. */
   readsShortPlaces = false
   /** Whether the peer reads streams with consumer groups. Undefined until it has been reached. */
   knowsGroups: boolean | undefined
   /** Whether the peer hides the keys of leases. Undefined until it has been reached. */
   knowsLeases: boolean | undefined
-  /** Whether the peer takes a large cell as its difference from the one before. */
+  /** Whether the peer knows the call `serial-accept-change`. */
   takesDifferences = false
   /** Why the latest attempt has failed, for errors and status. */
   lastError: CassioError | undefined
@@ -424,7 +422,6 @@ export class PeerLink implements LinkOwner {
     this.mapFormat = welcome.mapFormat ?? 1
     this.isSerial = welcome.isSerial === true
     this.movesPromises = welcome.movesPromises === true
-    this.sumsUp = welcome.sumsUp === true
     this.readsShortPlaces = welcome.readsShortPlaces === true
     this.knowsLeases = welcome.knowsLeases === true
     this.knowsGroups = welcome.knowsGroups === true

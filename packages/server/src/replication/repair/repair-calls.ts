@@ -150,16 +150,6 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       method: 'repair-sums',
       timeoutMs: DIGEST_MS,
       isCall: (call) => hasLimits(call) && isRising(call),
-      isAnswer: (answer, { partitions }) => {
-        const { roots, cells } = fieldsOf<RepairSummed>(answer)
-        return (
-          isFilled(roots) &&
-          roots.length % DIGEST_BYTES === 0 &&
-          roots.length <= partitions.length * DIGEST_BYTES &&
-          Number.isSafeInteger(cells) &&
-          cells! >= 0
-        )
-      },
     },
   },
   'the repair request is malformed',
@@ -260,6 +250,7 @@ export interface RepairPeer {
   /** Makes the node promise the same ballots. They are durable when it answers. */
   promise(call: RepairPromise): Promise<void>
   /** The roots of partitions at this moment. */
+  /** Only releases up to 0.4.0 ask for sums. */
   sums(call: RepairSums): Promise<RepairSummed>
 }
 
@@ -273,6 +264,4 @@ export interface Participant {
    * The node runs an earlier release. It does not know `judgedMs`, and judges expiry by the cutoff.
    */
   readonly judgesByCutoff?: boolean
-  /** The node knows the call `repair-sums`. */
-  readonly sumsUp?: boolean
 }

@@ -12,11 +12,6 @@ export interface RepairLimits {
   readonly examinedCells: number
   /** Keys that a thread examines for one page of a digest: some tenths of a second. */
   readonly pageCells: number
-  /**
-   * Moving partitions that are summed up together. With fewer, the replicas read them at nearly the
-   * same time, and fewer writes arrive in between.
-   */
-  readonly summedPartitions: number
   /** Partitions whose leaves are cached, enough for one or two sessions. Each takes 2 KiB. */
   readonly cachedLeaves: number
 }
@@ -29,7 +24,6 @@ export function repairLimits(ports: Pick<Ports, 'tuning'>): RepairLimits {
     messageKeys: tuning.threshold('repair.message-keys', 1_024, 1),
     examinedCells: tuning.threshold('repair.examined-cells', 20_000, 1),
     pageCells: tuning.threshold('repair.page-cells', 250_000, 1),
-    summedPartitions: tuning.threshold('repair.summed-partitions', 8, 3),
     cachedLeaves: tuning.threshold('repair.cached-leaves', 512, 1),
   }
 }

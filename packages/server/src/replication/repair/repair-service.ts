@@ -101,7 +101,7 @@ export class RepairService {
       },
     })
     const own = REPAIR.current(this.own, () => this.view)
-    this.ownSide = { name: settings.advertise, peer: own, sumsUp: true }
+    this.ownSide = { name: settings.advertise, peer: own }
     this.antiEntropy = new AntiEntropy({
       options: settings,
       limits,
@@ -141,7 +141,6 @@ export class RepairService {
       peer: REPAIR.remote(this.parts.calls, peer),
       // Releases that can move promises also know `judgedMs`.
       judgesByCutoff: peer?.movesPromises !== true,
-      sumsUp: peer?.sumsUp === true,
     }
   }
 

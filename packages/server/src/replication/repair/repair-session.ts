@@ -1,6 +1,5 @@
 import { invariant } from '@cassiopeia/protocol'
 import { WholeComparison } from './compat/whole-comparison'
-import { MovedDifferences } from './moved-differences'
 import { MovedPromises } from './moved-promises'
 import { PagedComparison } from './paged-comparison'
 import { PairedCopy } from './paired-copy'
@@ -34,10 +33,9 @@ const PASSES_MAX = 4
  * Rejected: a grace period instead of steps 4 and 5. The passing of time does not prove that every
  * replica has a tombstone. `proof-rule.ts` says what a proof means, and why it holds.
  *
- * While a partition moves (`isMove`), the session finds differences in another way
- * (`moved-differences.ts`), copies them once, and then hands over the promises to atomic operations
- * (`moved-promises.ts`). Between datacenters it finds them by step 2: sums would differ whenever a
- * write is on its way, and all keys would have to be listed over the link.
+ * While a partition moves (`isMove`), the session compares all keys (`paired-copy.ts`), copies the
+ * differences once, and then hands over the promises to atomic operations (`moved-promises.ts`).
+ * Between datacenters it finds the differences by step 2, so that not all keys cross the link.
  */
 export class RepairSession {
   private readonly context: RepairContext
@@ -112,7 +110,7 @@ export class RepairSession {
     const { epoch, paged, relays } = context.plan
     const promises = new MovedPromises(epoch, context.sizes)
     let works = await this.onAll(all, (peer, mine) => promises.gather(peer, mine))
-    if (paged === undefined) await this.copyBySums(works)
+    if (paged === undefined) await this.copyByKeys(works)
     else await this.copyByPages(await this.begin(works))
     works = context.unblocked(works)
     await context.askAll(works, (participant, mine) => {
@@ -124,14 +122,8 @@ export class RepairSession {
     for (const work of context.unblocked(works)) context.finish(work, 'compared')
   }
 
-  private async copyBySums(works: readonly Work[]): Promise<void> {
-    const { context } = this
-    const { own, watch, sizes, plan } = context
-    const onCompared = (keys: number) => watch.onCompared?.(keys)
-    const sums = new MovedDifferences<Work>(own, plan.epoch, onCompared, sizes.summedPartitions)
-    const differing = await sums.among(works)
-    watch.onDiffered(differing.size)
-    await new PairedCopy(context).copyAll(differing)
+  private copyByKeys(works: readonly Work[]): Promise<void> {
+    return new PairedCopy(this.context).copyAll(new Map(works.map((work) => [work, work.others])))
   }
 
   /**

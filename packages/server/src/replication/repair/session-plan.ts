@@ -21,9 +21,9 @@ export interface SessionPlan {
   /**
    * A node is becoming a replica of these partitions. Everything that one participant has is copied
    * to all of them once, even if it is proven. Nothing becomes proven, and no repair cutoff rises.
-   * `MovedDifferences` finds the partitions that differ, because digests leave out the newest
-   * cells, and would make every replica write its memory to tables. With `paged`, pages of digests
-   * find them, which cost less between datacenters.
+   * All keys are compared, because digests leave out the newest cells, and would make every replica
+   * write its memory to tables. With `paged`, pages of digests find the differences, which costs
+   * less between datacenters.
    */
   readonly isMove?: boolean
   /**

@@ -1,6 +1,5 @@
 import type { MoveReport } from '@cassiopeia/protocol'
 import { isBusyWith } from '../../base/common/busy'
-import { usesShortcut } from '../../base/common/shortcuts'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { RepairService } from '../repair/repair-service'
 import type { MoverPorts } from './mover-ports'
@@ -138,8 +137,7 @@ export class Mover {
 /** Creates a node's mover from the parts of its repair service. */
 export function openMover(repair: RepairService, bytesPerSecondMax: number): Mover {
   const { store, local, state, calls, counters, operations, ports } = repair.parts
-  const { clock, timers, random, logger, buggify, tuning } = ports
-  const usesSums = usesShortcut(ports, 'moves.sums')
+  const { clock, timers, random, logger, tuning } = ports
   return new Mover({
     store,
     local,
@@ -153,12 +151,7 @@ export function openMover(repair: RepairService, bytesPerSecondMax: number): Mov
     logger,
     own: repair.ownSide,
     applyAll: (partition, cells) => repair.applyAll(partition, cells),
-    participant: (view, seat) => {
-      const participant = repair.participant(view, seat)
-      // In simulations some replicas are compared key by key, like those of earlier releases.
-      const isKeyByKey = !usesSums || buggify?.('moving.key-by-key') === true
-      return isKeyByKey ? { ...participant, sumsUp: false } : participant
-    },
+    participant: (view, seat) => repair.participant(view, seat),
     relay: () => repair.relay,
     prove: (view, partitions) => repair.prove(view, partitions),
     cutoffs: () => repair.cutoffs(),

@@ -124,11 +124,9 @@ export class ChangingRow {
         () => true,
       )
       if (others !== undefined) {
-        // Some are of a version that is compared key by key.
         const participantOf = (seat: number) => ({
           name: `r${seat}`,
           peer: this.over(seat),
-          sumsUp: seat % 4 !== 3,
         })
         const participants = others.map(participantOf)
         const plan = {

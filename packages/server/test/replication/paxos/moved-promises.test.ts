@@ -67,7 +67,7 @@ function makeNode(name: string, { timers }: Pick<Ports, 'timers'>): Node {
   const parts = { store, local, stamper, monotonicMs: () => 0 }
   const unused = { partitionBits: MODEL_BITS } as LocalRepairParts
   const peer = new LocalRepairPeer({ ...unused, ...parts })
-  return { name, peer, sumsUp: true, local, voter: new SerialReplica({ ...parts, log }), kept }
+  return { name, peer, local, voter: new SerialReplica({ ...parts, log }), kept }
 }
 
 function among(nodes: readonly Node[], lost: Partial<Record<string, keyof StepHandlers>> = {}) {

@@ -13,9 +13,11 @@ import {
   rootOf,
   Visit,
 } from '@cassiopeia/storage'
-import { DEFAULT_LIMITS } from './repair-limits'
+import { DEFAULT_LIMITS } from '../repair-limits'
 
 /**
+ * Answers 'repair-sums', by which releases up to 0.4.0 find the moving partitions that differ.
+ *
  * Hashes the current cells of partitions, in memory and in tables. Unlike `CellStore.digest` it
  * writes nothing to tables, and includes the newest cells. So two replicas with the same cells get
  * the same result, unless one of them receives a write meanwhile.
