@@ -301,7 +301,6 @@ export * from './cells/colocated-keys'
 export {
   hasEmptyTag,
   hasGivenStamp,
-  isSameByStamp,
   stampJustAfter,
   tagByContent,
 } from './cells/given-stamp'

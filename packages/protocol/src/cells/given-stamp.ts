@@ -8,14 +8,7 @@ import {
   cellValue,
   isTombstone,
 } from './cell'
-import {
-  compareStamps,
-  STAMP_BYTES,
-  STAMP_COUNTER_MAX,
-  STAMP_TAG_BYTES,
-  stampCounter,
-  stampMs,
-} from './stamp'
+import { STAMP_BYTES, STAMP_COUNTER_MAX, STAMP_TAG_BYTES, stampCounter, stampMs } from './stamp'
 
 /**
  * Stamps that clients give. Conditions, transactions, ETags, watches and mirrors all take a stamp
@@ -38,12 +31,6 @@ const PREFIX_BYTES = 3
 /** Whether a client has given the stamp. Only then can a different cell have the same one. */
 export function hasGivenStamp(cell: Buffer, at: number): boolean {
   return (cellFlags(cell, at) & CellFlag.clientStamp) !== 0
-}
-
-/** Whether the stamps alone show that two cells of a key are the same cell. */
-export function isSameByStamp(a: Buffer, aAt: number, b: Buffer, bAt: number): boolean {
-  if (hasGivenStamp(a, aAt) || hasGivenStamp(b, bAt)) return false
-  return compareStamps(a, aAt + CELL_STAMP_AT, b, bAt + CELL_STAMP_AT) === 0
 }
 
 export function hasEmptyTag(cell: Buffer, at: number): boolean {

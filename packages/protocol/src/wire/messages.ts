@@ -317,7 +317,7 @@ export interface Welcome {
   readonly knowsCount?: boolean
   /** Whether the node can read streams with consumer groups. */
   readonly knowsGroups?: boolean
-  /** Whether the node takes a large cell as a difference from the one before. */
+  /** Whether the node knows the call `serial-accept-change`. */
   readonly takesDifferences?: boolean
   /** Whether the node serves leases, and hides their keys. */
   readonly knowsLeases?: boolean

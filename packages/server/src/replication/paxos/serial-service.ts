@@ -43,7 +43,6 @@ import { Hedges } from './proposer/hedges'
 import { ImmediateChanges } from './proposer/immediate-changes'
 import { SerialCoordinator, tracedRounds } from './proposer/serial-coordinator'
 import { SoleReplica } from './proposer/sole-replica'
-import { KnownCells } from './steps/known-cells'
 import { StepSender, type StepSenderParts } from './steps/step-sender'
 
 export interface SerialServiceParts {
@@ -145,13 +144,13 @@ export class SerialService {
     const tuning = paxosTuning(ports, parts.totalMemoryBytes)
     this.tuning = tuning
     const monotonicMs = () => ports.clock.monotonicMs()
-    const replica = new SerialReplica({ store, local, log, stamper, monotonicMs, tuning })
-    this.sole = new SoleReplica({ store, local, tuning })
+    const replica = new SerialReplica({ store, local, log, stamper, monotonicMs })
+    this.sole = new SoleReplica({ store, local })
     const spreader = () => this.home?.spreader
     this.steps = new StepService({ replica, view: () => this.view, spreader, time })
     this.sender = new StepSender({ own: this.steps, calls, sendAsCall, timers: ports.timers, time })
-    const [known, hedges] = [new KnownCells(tuning), new Hedges(ports.timers, time)]
-    this.electorateParts = { sender: this.sender, hints, known, hedges, tuning }
+    const hedges = new Hedges(ports.timers, time)
+    this.electorateParts = { sender: this.sender, hints, hedges, tuning }
     this.forwarder = new Forwarder({
       ...{ stamper, calls, time, ports, hasLeaders: tuning.hasLeaders },
       view: () => this.view,

@@ -12,11 +12,9 @@ import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
 import { TurnClock } from '../../../src/base/transport/turn-clock'
 import { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
-import { DEFAULT_TUNING } from '../../../src/replication/paxos/common/paxos-tuning'
 import type { KeyState } from '../../../src/replication/paxos/operations/advance'
 import { type KeyCommand, perform } from '../../../src/replication/paxos/operations/commands'
 import { SerialCoordinator } from '../../../src/replication/paxos/proposer/serial-coordinator'
-import { KnownCells } from '../../../src/replication/paxos/steps/known-cells'
 import type { Acceptor, Step, StepAnswer } from '../../../src/replication/paxos/steps/step'
 import {
   type LocalRepairParts,
@@ -84,7 +82,7 @@ class Replica implements RowNode {
       stamper: { isTooFarAhead: () => false, observe: () => {} } as unknown as Stamper,
       monotonicMs: () => ports.clock.monotonicMs(),
     }
-    this.peer = new SerialReplica({ ...parts, log, tuning: { largeCellBytes: 0 } })
+    this.peer = new SerialReplica({ ...parts, log })
     // The rest is not used where replicas change.
     const unused = { partitionBits: BITS, counters: new Counters() } as LocalRepairParts
     this.repairer = new LocalRepairPeer({ ...unused, ...parts })
@@ -228,7 +226,6 @@ export class SerialWorld {
   private coordinator(index: number): SerialCoordinator {
     const { simulation, random } = this
     this.known[index] = 1
-    const cells = new KnownCells({ ...DEFAULT_TUNING, largeCellBytes: 0 }, Number.POSITIVE_INFINITY)
     const tag = Buffer.alloc(8, index + 1)
     // Their clocks are as they like.
     const skewMs = this.row === undefined ? random.below(300) - 150 : random.below(4_000) - 1_000
@@ -246,7 +243,7 @@ export class SerialWorld {
         const { seats, quorum } = this.row?.electorateAt(version) ?? UNCHANGED
         const replicas = seats.map((seat) => this.over(seat, index))
         const onMissed = (at: number, cell: Buffer) => void this.hint(seats[at]!, partition, cell)
-        return { epoch: version, version, partition, replicas, quorum, known: cells, onMissed }
+        return { epoch: version, version, partition, replicas, quorum, onMissed }
       },
       stamper: {
         refusal: () => undefined,
@@ -299,7 +296,7 @@ export class SerialWorld {
         throw error
       }
     }
-    return acceptorOf(`r${seat}`, { prepare: call, accept: call, change: call, look: call })
+    return acceptorOf(`r${seat}`, { prepare: call, accept: call, look: call })
   }
 
   /** Where replicas change a coordinator and a replica do not reach each other now and then. */
@@ -313,7 +310,7 @@ export class SerialWorld {
   private repairerOver(seat: number): RepairPeer {
     const call = (name: keyof RepairPeer) => (params: never) =>
       this.ask(seat, params, () => this.replicas[seat]!.repairer?.[name](params), 0)
-    const names = ['list', 'fetch', 'apply', 'promises', 'promise', 'sums'] as const
+    const names = ['list', 'fetch', 'apply', 'promises', 'promise'] as const
     return Object.fromEntries(names.map((name) => [name, call(name)])) as unknown as RepairPeer
   }
 

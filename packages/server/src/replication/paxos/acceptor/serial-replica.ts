@@ -1,15 +1,10 @@
 import {
   CassioError,
   CELL_STAMP_AT,
-  cellFault,
   cellSize,
-  compareKeyOf,
-  compareStamps,
   copyOf,
-  hasGivenStamp,
   invariant,
   isLocked,
-  KeyMap,
   keyHash,
   ReplicaOutcome,
   STAMP_BYTES,
@@ -21,17 +16,7 @@ import type { Stamper } from '../../../base/clock/stamper'
 import type { LocalReplica } from '../../replica/local-replica'
 import type { PromiseLog } from '../../replica/promise-log'
 import { copyOfStamp, isLater, type OpenPromise } from '../../replica/promises'
-import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
-import { applyDifference } from '../steps/cell-difference'
-import {
-  refusalAbove,
-  type Step,
-  StepAnswer,
-  StepKind,
-  type StepSink,
-  stepWith,
-  TAKEN,
-} from '../steps/step'
+import { refusalAbove, type Step, StepAnswer, StepKind, type StepSink, TAKEN } from '../steps/step'
 
 export interface SerialReplicaParts {
   readonly store: Pick<CellStore, 'read' | 'isPending' | 'settled'>
@@ -39,7 +24,6 @@ export interface SerialReplicaParts {
   readonly log: Pick<PromiseLog, 'keep'>
   readonly stamper: Pick<Stamper, 'isTooFarAhead' | 'observe'>
   readonly monotonicMs: () => number
-  readonly tuning?: Pick<PaxosTuning, 'largeCellBytes'>
 }
 
 /** A step that goes on once its promise is durable. */
@@ -53,11 +37,6 @@ export class SerialReplica {
   /** The log's next write, and the steps that wait for it. */
   private kept: Promise<void> | undefined
   private waiting: PromiseWaiter[] = []
-  /**
-   * The large cells that the store has taken, but cannot return yet, by their keys as latin1. The
-   * next difference of a busy key often arrives in that time, because rounds wait for a majority.
-   */
-  private readonly unwritten = new KeyMap<Buffer>()
 
   constructor(private readonly parts: SerialReplicaParts) {}
 
@@ -69,7 +48,6 @@ export class SerialReplica {
     // deleted elsewhere since.
     else if (this.parts.local.closed.has(partition)) sink.onFailed(token, beingEmptied())
     else if (kind === StepKind.prepare) this.prepare(step, hash, sink, token)
-    else if (kind === StepKind.change) this.change(step, hash, sink, token)
     else new Reading(this.parts, step, hash, sink, token).begin()
   }
 
@@ -98,7 +76,7 @@ export class SerialReplica {
   }
 
   private accept(step: Step, hash: number, sink: StepSink, token: number): void {
-    const { local, tuning = DEFAULT_TUNING } = this.parts
+    const { local } = this.parts
     const { partition, key, ballot: next, parent } = step
     const cell = step.cell!
     if (!this.observes(cell, CELL_STAMP_AT)) {
@@ -111,67 +89,21 @@ export class SerialReplica {
       return
     }
     const writing = new Writing(sink, token, next === undefined ? 1 : 2)
-    const written = cell.length < tuning.largeCellBytes ? writing : this.noting(key, cell, writing)
-    const outcome = local.write(WriteMode.write, cell, 0, partition, hash, written, 0, parent)
+    const outcome = local.write(WriteMode.write, cell, 0, partition, hash, writing, 0, parent)
     if (outcome === undefined) {
       if (next !== undefined) this.afterKept(this.promise(step, hash, isLocked(cell, 0)), writing)
     } else if (outcome === ReplicaOutcome.promised) {
       const promise = local.promises.of(hash, key)
       invariant(promise !== undefined, 'a promise has kept the cell out')
-      this.forget(key, cell)
       sink.onAnswer(token, refusalAbove(promise.ballot))
     } else if (outcome === ReplicaOutcome.belowRepairCutoff) {
-      this.forget(key, cell)
       sink.onAnswer(token, refusalAbove(this.cutoffOf(partition)))
     } else {
-      written.onWriteFailed(
+      writing.onWriteFailed(
         0,
         new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do'),
       )
     }
-  }
-
-  /** A difference gives the same cell wherever its base comes from: a stamp names one cell. */
-  private change(step: Step, hash: number, sink: StepSink, token: number): void {
-    const { key, partition } = step
-    const onRead = (_: number, base: Buffer | undefined, at: number): void => {
-      const cell = base && changedCell(base, at, step)
-      if (cell === undefined) {
-        const answer = new StepAnswer()
-        answer.isBaseMissing = true
-        sink.onAnswer(token, answer)
-        return
-      }
-      const accept = stepWith(StepKind.accept, step, cell, step.parent)
-      accept.ballot = step.ballot
-      this.serve(accept, sink, token)
-    }
-    const unwritten = this.unwritten.get(key.toString('latin1'))
-    if (unwritten !== undefined && isNamedBy(unwritten, 0, step.known!)) onRead(0, unwritten, 0)
-    else {
-      const onReadFailed = (_: number, error: CassioError) => sink.onFailed(token, error)
-      this.parts.store.read(key, 0, key.length, partition, hash, { onRead, onReadFailed }, 0)
-    }
-  }
-
-  /** Keeps a cell in `unwritten` until the store has answered. */
-  private noting(key: Buffer, cell: Buffer, sink: WriteSink): WriteSink {
-    this.unwritten.set(key.toString('latin1'), cell)
-    return {
-      onWritten: (token, newest, at) => {
-        this.forget(key, cell)
-        sink.onWritten(token, newest, at)
-      },
-      onWriteFailed: (token, error) => {
-        this.forget(key, cell)
-        sink.onWriteFailed(token, error)
-      },
-    }
-  }
-
-  private forget(key: Buffer, cell: Buffer): void {
-    const name = key.toString('latin1')
-    if (this.unwritten.get(name) === cell) this.unwritten.delete(name)
   }
 
   /**
@@ -252,13 +184,12 @@ class Reading implements ReadSink, PromiseWaiter {
   }
 
   onRead(_: number, cell: Buffer | undefined, at: number): void {
-    const { ballot, known, partition } = this.step
+    const { ballot, partition } = this.step
     const answer = new StepAnswer()
     if (cell !== undefined) {
       if (ballot !== undefined && !isLater(ballot, 0, cell, at + CELL_STAMP_AT)) {
         answer.above = copyOfStamp(cell, at + CELL_STAMP_AT)
-      } else if (known !== undefined && isNamedBy(cell, at, known)) answer.isKnown = true
-      else answer.cell = cell.subarray(at, at + cellSize(cell, at))
+      } else answer.cell = cell.subarray(at, at + cellSize(cell, at))
     }
     // This comes after the read, which may have missed a tombstone that was just purged.
     if (ballot !== undefined) answer.fenceMs = this.parts.local.forgottenMs(partition, this.hash)
@@ -302,28 +233,9 @@ class Writing implements WriteSink, PromiseWaiter {
   }
 }
 
-/** @returns undefined unless the step's difference was made from this cell. */
-function changedCell(base: Buffer, at: number, step: Step): Buffer | undefined {
-  if (!isNamedBy(base, at, step.known!)) return undefined
-  try {
-    const cell = applyDifference(base, at, step.difference!)
-    const isValid = cellFault(cell, 0, cell.length) === undefined
-    return isValid && compareKeyOf(cell, 0, step.key) === 0 ? cell : undefined
-  } catch (error) {
-    // The coordinator had another earlier cell. It sends the whole new cell instead.
-    if (error instanceof RangeError) return undefined
-    throw error
-  }
-}
-
 /** Earlier releases ask again with the same ballot if the cell did not fit into their answer. */
 function mayReplace(promise: OpenPromise, ballot: Buffer): boolean {
   return isLater(ballot, 0, promise.ballot, 0) || ballot.equals(promise.ballot)
-}
-
-/** Whether a cell is the one that another node has under this stamp. */
-function isNamedBy(cell: Buffer, at: number, stamp: Buffer): boolean {
-  return !hasGivenStamp(cell, at) && compareStamps(cell, at + CELL_STAMP_AT, stamp, 0) === 0
 }
 
 function beingEmptied(): CassioError {

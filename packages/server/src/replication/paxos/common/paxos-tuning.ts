@@ -5,7 +5,7 @@ import { REMEMBERED_MAX } from '../operations/advance'
 
 const KIB = 1024
 const MIB = 1024 * KIB
-/** The size of each of the three caches of cells. They are a part of the program's memory. */
+/** The size of the cache of last cells. The cache is a part of the program's memory. */
 const CACHE_BYTES_MAX = 16 * MIB
 const CACHE_SHARE_MAX = 1 / 128
 
@@ -17,15 +17,6 @@ export interface PaxosTuning {
   readonly busyChanges: number
   /** The memory for last cells of busy keys. */
   readonly lastCellsBytes: number
-
-  /** Replicas do not return a large cell that the coordinator has. */
-  readonly namesKnownCells: boolean
-  /** A large cell is sent as its difference from the one before. */
-  readonly sendsDifferences: boolean
-  /** Smaller cells are not remembered: sending them costs no more than the message itself. */
-  readonly largeCellBytes: number
-  /** The memory for large cells. */
-  readonly knownCellsBytes: number
 
   /**
    * A spare replica is asked after this time, as in a plain read. A decided cell waits as long for
@@ -64,10 +55,6 @@ export function paxosTuning(ports: Pick<Ports, 'tuning'>, totalBytes = Infinity)
     promisesAhead: usesShortcut(ports, 'paxos.busy-keys'),
     busyChanges: tuning.threshold('paxos.busy-changes', 4, 1),
     lastCellsBytes: tuning.threshold('paxos.last-cells-bytes', cacheBytes, KIB),
-    namesKnownCells: usesShortcut(ports, 'paxos.known-cells'),
-    sendsDifferences: usesShortcut(ports, 'paxos.cell-differences'),
-    largeCellBytes: tuning.threshold('paxos.large-cell-bytes', 4 * KIB, 1),
-    knownCellsBytes: tuning.threshold('paxos.known-cells-bytes', cacheBytes, 4 * KIB),
     holdMs: tuning.threshold('paxos.hold-ms', 10, 1),
     heldCells: tuning.threshold('paxos.held-cells', 4_096, 1),
     batchBytes: tuning.threshold('paxos.batch-bytes', MIB, KIB),

@@ -9,20 +9,22 @@ import { isCell, isKey } from '../steps/step-format'
 /**
  * Below `FeatureLevel.paxosSteps`, a step travels as a call, as in the releases up to 0.4.0. The
  * fields mean what those of `Step` and `StepAnswer` do.
+ *
+ * Those releases also try two ways to send fewer bytes, and let a replica decline both:
+ *
+ * - A prepare or a look may name a cell that the caller has. This node returns its cell anyway.
+ * - 'serial-accept-change' brings a large cell as its difference from an earlier cell. This node
+ *   answers that it lacks the earlier cell, so the caller sends the whole cell.
  */
 interface StepCall {
   readonly epoch: number
   readonly partition: number
   readonly key?: Buffer
   readonly cell?: Buffer
-  readonly difference?: Buffer
   /** Of a prepare. */
   readonly ballot?: Buffer
-  /** `Step.ballot` of an accept or a change. */
+  /** `Step.ballot` of an accept. */
   readonly next?: Buffer
-  readonly known?: Buffer
-  /** `Step.known` of a change. */
-  readonly base?: Buffer
   readonly parent?: StampText
 }
 
@@ -32,11 +34,12 @@ const NAMES = Object.freeze({
   [StepKind.prepare]: 'prepare',
   [StepKind.accept]: 'accept',
   [StepKind.look]: 'look',
-  [StepKind.change]: 'acceptChange',
   [StepKind.spread]: 'spread',
 } as const)
 
-type SerialPeer = Record<(typeof NAMES)[StepKind], (call: StepCall) => Promise<CallAnswer>>
+type SerialPeer = Record<(typeof NAMES)[StepKind], (call: StepCall) => Promise<CallAnswer>> & {
+  acceptChange(call: StepCall): Promise<{ readonly isBaseMissing: true }>
+}
 
 interface Answer {
   readonly above?: unknown
@@ -50,7 +53,7 @@ export const SERIAL_PEERS = new PeerInterface<SerialPeer>(
     prepare: {
       method: 'serial-prepare',
       timeoutMs: ANSWER_MS,
-      isCall: ({ key, ballot, known }) => isKey(key) && isStamp(ballot) && isStampOrNone(known),
+      isCall: ({ key, ballot }) => isKey(key) && isStamp(ballot),
       isAnswer: (answer) => {
         const { above, cell, fenceMs } = fieldsOf(answer)
         return Number.isSafeInteger(fenceMs) && isStampOrNone(above) && isCellOrNone(cell)
@@ -65,22 +68,12 @@ export const SERIAL_PEERS = new PeerInterface<SerialPeer>(
     acceptChange: {
       method: 'serial-accept-change',
       timeoutMs: ANSWER_MS,
-      isCall: ({ key, base, difference, next, parent }) =>
-        isKey(key) &&
-        isStamp(base) &&
-        Buffer.isBuffer(difference) &&
-        isStampOrNone(next) &&
-        isParent(parent),
-      isAnswer: (answer) => answer !== null && isStampOrNone(fieldsOf(answer).above),
-      earlier: {
-        isEarlier: (peer) => peer?.takesDifferences !== true,
-        answer: { isBaseMissing: true },
-      },
+      isCall: ({ key }) => isKey(key),
     },
     look: {
       method: 'serial-look',
       timeoutMs: ANSWER_MS,
-      isCall: ({ key, known }) => isKey(key) && isStampOrNone(known),
+      isCall: ({ key }) => isKey(key),
       isAnswer: (answer) => answer !== null && isCellOrNone(fieldsOf(answer).cell),
     },
     spread: {
@@ -98,22 +91,19 @@ export async function callFor(
   peer: PeerLink,
   step: Step,
 ): Promise<StepAnswer> {
-  const { kind, epoch, partition, key, cell, difference, ballot, known, parent } = step
+  const { kind, epoch, partition, key, cell, ballot, parent } = step
   const call: StepCall = withoutUndefined({
-    ...{ epoch, partition, cell, difference, parent },
+    ...{ epoch, partition, cell, parent },
     key: cell === undefined ? key : undefined,
     [kind === StepKind.prepare ? 'ballot' : 'next']: ballot,
-    [kind === StepKind.change ? 'base' : 'known']: known,
   })
   peer.tracing?.spanOf(step)?.carry(call)
   const given = await SERIAL_PEERS.remote(calls, peer)[NAMES[kind]](call)
   const answer = new StepAnswer()
   if (kind === StepKind.spread) return answer
   answer.above = given!.above
-  answer.isBaseMissing = given!.isBaseMissing === true
   if (kind !== StepKind.prepare && kind !== StepKind.look) return answer
   answer.cell = given!.cell
-  answer.isKnown = given!.isKnown === true
   if (kind === StepKind.prepare) answer.fenceMs = given!.fenceMs!
   return answer
 }
@@ -132,17 +122,22 @@ export function serveCall(
   const serving = (kind: StepKind) => async (call: StepCall) => {
     const answer = await askReplica({ send }, stepOf(kind, call))
     if (kind === StepKind.spread) return null
-    const { above, cell, isKnown, isBaseMissing, fenceMs } = answer
+    const { above, cell, fenceMs } = answer
     return withoutUndefined<CallAnswer>({
-      ...{ above, cell, isKnown: isKnown || undefined, isBaseMissing: isBaseMissing || undefined },
+      above,
+      cell,
       fenceMs: kind === StepKind.prepare ? fenceMs : undefined,
     })
   }
-  const own = Object.fromEntries(
-    Object.values(StepKind).map((each) => [NAMES[each], serving(each)]),
-  )
+  const own: SerialPeer = {
+    prepare: serving(StepKind.prepare),
+    accept: serving(StepKind.accept),
+    acceptChange: async () => ({ isBaseMissing: true }),
+    look: serving(StepKind.look),
+    spread: serving(StepKind.spread),
+  }
   // `steps` checks whether this node holds the partition.
-  return SERIAL_PEERS.serve(own as SerialPeer, (partition) => partition >= 0, method, params)
+  return SERIAL_PEERS.serve(own, (partition) => partition >= 0, method, params)
 }
 
 /** Takes only the fields that were checked for this kind. */
@@ -150,17 +145,11 @@ function stepOf(kind: StepKind, call: StepCall): Step {
   const hasCell = kind === StepKind.accept || kind === StepKind.spread
   const key = hasCell ? cellKey(call.cell!, 0) : call.key!
   const step = new Step(kind, call.epoch, call.partition, key)
-  if (kind === StepKind.prepare || kind === StepKind.look) {
-    step.known = call.known
-    if (kind === StepKind.prepare) step.ballot = call.ballot
-    return step
-  }
-  step.parent = call.parent
-  if (kind !== StepKind.spread) step.ballot = call.next
-  if (hasCell) step.cell = call.cell
-  else {
-    step.known = call.base
-    step.difference = call.difference
+  if (kind === StepKind.prepare) step.ballot = call.ballot
+  if (kind === StepKind.accept) step.ballot = call.next
+  if (hasCell) {
+    step.cell = call.cell
+    step.parent = call.parent
   }
   return step
 }

@@ -10,7 +10,6 @@ import { keepsPromiseOfLock } from '../../../base/transport/compat/releases'
 import { type ClusterView, downCause, quorumOf } from '../../../cluster/topology/cluster-view'
 import type { Hints } from '../../hints/hints'
 import type { PaxosTuning } from '../common/paxos-tuning'
-import type { KnownCells } from '../steps/known-cells'
 import type { Acceptor } from '../steps/step'
 import type { StepSender } from '../steps/step-sender'
 import type { Hedges, Spares } from './hedges'
@@ -28,8 +27,6 @@ export interface Electorate {
   readonly quorum: ReplicaQuorum
   /** Set if some replicas are asked only when they are needed. */
   readonly spares?: Spares | undefined
-  /** Without it, large cells are always sent whole. */
-  readonly known?: KnownCells | undefined
   /** The usual time to the quorum's answers if some come from another datacenter. */
   readonly tripMs?: number | undefined
   /**
@@ -64,7 +61,6 @@ interface Home {
 export interface ElectorateParts {
   readonly sender: Pick<StepSender, 'acceptorAt'>
   readonly hints: Pick<Hints, 'keep'>
-  readonly known: KnownCells
   readonly hedges: Hedges
   readonly tuning: Pick<PaxosTuning, 'holdMs'>
 }
@@ -78,7 +74,7 @@ export interface ElectorateParts {
 export function electorateOf(
   view: ClusterView,
   partition: number,
-  { sender, hints, known, hedges, tuning }: ElectorateParts,
+  { sender, hints, hedges, tuning }: ElectorateParts,
   home: Home | undefined,
   level: ConsistencyCode = ConsistencyLevel.QUORUM,
 ): Electorate {
@@ -120,7 +116,6 @@ export function electorateOf(
     replicas: seats.map((seat) => sender.acceptorAt(view, seat)),
     quorum: inHome?.quorum ?? quorumOf(row, level).joint,
     spares: hedges.choose(seats, view.ownIndex, spareCount, holdMs, far?.tripMsOf),
-    known,
     tripMs: far?.tripMs,
     onMissed: (replica, cell) => {
       const seat = seats[replica]!

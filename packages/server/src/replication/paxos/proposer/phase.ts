@@ -1,15 +1,12 @@
 import {
-  CassioError,
-  CELL_STAMP_AT,
+  type CassioError,
   copyOf,
   invariant,
   type NodeCause,
   type ReplicaQuorum,
   reconcile,
-  STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import type { Due } from '../../../base/common/deadlines'
-import { copyOfStamp } from '../../replica/promises'
 import { type Acceptor, Step, type StepAnswer, StepKind, type StepSink } from '../steps/step'
 import type { Electorate } from './electorate'
 
@@ -31,8 +28,6 @@ abstract class Phase<Result> implements StepSink, Due {
   /** The replicas that were not asked yet, as bits. */
   private unasked = 0
   private isLate = false
-  /** The cell that the step names as known. */
-  private knownCell: Buffer | undefined = undefined
   private lastCell: Buffer | undefined = undefined
   private resolve: ((result: Result) => void) | undefined = undefined
 
@@ -43,15 +38,13 @@ abstract class Phase<Result> implements StepSink, Due {
 
   /** Sends the step. Never rejects. */
   run(): Promise<Result> {
-    const { replicas, spares, known } = this.electorate
+    const { replicas, spares } = this.electorate
     const { step } = this
     invariant(replicas.length < 32, 'each replica has a bit')
     const result = new Promise<Result>((resolve) => {
       this.resolve = resolve
     })
     const isQuestion = step.cell === undefined
-    this.knownCell = isQuestion ? known?.toName(step.key) : undefined
-    step.known = this.knownCell?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
     this.unasked = ~(-1 << replicas.length)
     if (isQuestion && spares !== undefined) {
       this.dueMs = spares.hedges.time.nowMs + spares.holdMs
@@ -74,10 +67,6 @@ abstract class Phase<Result> implements StepSink, Due {
   /** Ends the phase if its result is certain. */
   protected abstract judge(): void
 
-  protected send(acceptor: Acceptor, replica: number): void {
-    acceptor.send(this.step, this, replica)
-  }
-
   /** Asks the spare replicas. */
   protected hurry(): void {
     if (!this.isOver) this.ask(~0)
@@ -93,22 +82,10 @@ abstract class Phase<Result> implements StepSink, Due {
     this.resolve!(result)
   }
 
-  /** @returns false if the answer has counted as a failure. */
-  protected accepts(replica: number, { isKnown, isBaseMissing }: StepAnswer): boolean {
-    if (!isBaseMissing && (!isKnown || this.knownCell !== undefined)) return true
-    const message = 'the replica refers to a cell that this node has not named'
-    this.onFailed(replica, new CassioError('CASSIO_PROTOCOL', message))
-    return false
-  }
-
   /** Returns an answer's cell in a form that may be kept. Replicas usually have the same one. */
-  protected cellOf({ cell, isKnown }: StepAnswer): Buffer | undefined {
-    if (isKnown) return this.knownCell
+  protected cellOf({ cell }: StepAnswer): Buffer | undefined {
     if (cell === undefined) return undefined
-    if (this.lastCell?.equals(cell) !== true) {
-      this.lastCell = copyOf(cell, 0, cell.length)
-      this.electorate.known?.keep(this.lastCell)
-    }
+    if (this.lastCell?.equals(cell) !== true) this.lastCell = copyOf(cell, 0, cell.length)
     return this.lastCell
   }
 
@@ -118,7 +95,7 @@ abstract class Phase<Result> implements StepSink, Due {
     for (let replica = 0; replica < replicas.length; replica += 1) {
       if ((this.unasked & bits & (1 << replica)) === 0) continue
       this.unasked &= ~(1 << replica)
-      this.send(replicas[replica]!, replica)
+      replicas[replica]!.send(this.step, this, replica)
     }
   }
 }
@@ -136,9 +113,6 @@ export class Vote extends Phase<boolean> {
   readonly above: Buffer[] = []
   readonly causes: NodeCause[] = []
   readonly tally: Tally
-  /** The step as a difference, and the replicas that were sent this one, as bits. */
-  private readonly change: Step | undefined
-  private changing = 0
   /** The replicas that have failed, and may lack the cell, as bits. */
   private missed = 0
   private isDecided = false
@@ -150,17 +124,10 @@ export class Vote extends Phase<boolean> {
   ) {
     super(electorate, step)
     this.tally = new Tally(electorate.quorum)
-    this.change = step.cell && asChange(step, electorate)
   }
 
   onAnswer(replica: number, answer: StepAnswer): void {
     const { tally, electorate } = this
-    if (answer.isBaseMissing && (this.changing & (1 << replica)) !== 0) {
-      this.changing &= ~(1 << replica)
-      super.send(electorate.replicas[replica]!, replica)
-      return
-    }
-    if (!this.accepts(replica, answer)) return
     if (answer.above !== undefined) {
       this.above.push(answer.above)
       if (!this.isOver) void this.stragglerWait(electorate.tripMs).then(() => this.end(false, 0))
@@ -192,12 +159,6 @@ export class Vote extends Phase<boolean> {
     } else if (!tally.isPossible) this.end(false, 0)
   }
 
-  protected override send(acceptor: Acceptor, replica: number): void {
-    const change = acceptor.isRemote ? this.change : undefined
-    if (change !== undefined) this.changing |= 1 << replica
-    acceptor.send(change ?? this.step, this, replica)
-  }
-
   private lose(replica: number): void {
     this.tally.lose(replica)
     this.judge()
@@ -215,19 +176,6 @@ export class Vote extends Phase<boolean> {
       if ((missed & (1 << replica)) !== 0) electorate.onMissed?.(replica, cell)
     }
   }
-}
-
-/** Returns an accept as its difference from the key's last cell, if that is worth it. */
-function asChange(accept: Step, { known }: Electorate): Step | undefined {
-  const change = known?.replace(accept.cell!)
-  if (change === undefined) return undefined
-  invariant(change.after === accept.cell, 'a difference leads to the cell that is sent')
-  const step = new Step(StepKind.change, accept.epoch, accept.partition, accept.key)
-  step.known = copyOfStamp(change.before, CELL_STAMP_AT)
-  step.difference = change.difference
-  step.ballot = accept.ballot
-  step.parent = accept.parent
-  return step
 }
 
 export interface AgreedCell {
@@ -262,7 +210,7 @@ export class Look extends Phase<AgreedCell | undefined> {
   }
 
   onAnswer(replica: number, answer: StepAnswer): void {
-    if (this.isOver || !this.accepts(replica, answer)) return
+    if (this.isOver) return
     const { answered, electorate } = this
     const alike = this.alikeOf(this.cellOf(answer))
     alike.tally.agree(replica)

@@ -5,7 +5,6 @@ import {
   copyBytes,
   invariant,
   isLocked,
-  isSameByStamp,
   keyHash,
   type ReplicaOutcome,
   stampCounter,
@@ -13,8 +12,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink, WriteSink } from '@cassiopeia/storage'
 import type { LocalReplica, PlacedCell } from '../../replica/local-replica'
-import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
-import { KnownCells } from '../steps/known-cells'
 
 /** The newest cell of a key in this turn of the event loop. Undefined if the key has none. */
 export interface OwnCell {
@@ -24,7 +21,6 @@ export interface OwnCell {
 export interface SoleReplicaParts {
   readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled' | 'group'>
   readonly local: LocalReplica
-  readonly tuning?: PaxosTuning
 }
 
 /**
@@ -49,26 +45,17 @@ const LOADS_MAX = 4
  * with an older ballot is refused.
  */
 export class SoleReplica {
-  /**
-   * Large cells that were written last, so that they need not be copied from the store each time.
-   */
-  private readonly written: KnownCells
-
-  constructor(private readonly parts: SoleReplicaParts) {
-    this.written = new KnownCells(parts.tuning ?? DEFAULT_TUNING)
-  }
+  constructor(private readonly parts: SoleReplicaParts) {}
 
   /** @returns undefined if the cell cannot be read in this turn: see `load`. */
   find(key: Buffer, partition: number, hash: number): OwnCell | undefined {
     const { store, local } = this.parts
     // Cells of a partition that must still be emptied may have been deleted elsewhere.
     if (local.closed.has(partition) || store.isPending(hash)) return undefined
-    const known = this.written.toName(key)
     let found: OwnCell | undefined
     const sink: ReadSink = {
       onRead(_token, cell, at) {
-        const isKnown = cell && known && isSameByStamp(cell, at, known, 0)
-        found = { cell: isKnown ? known : cell && copyOf(cell, at) }
+        found = { cell: cell && copyOf(cell, at) }
       },
       onReadFailed() {},
     }
@@ -133,9 +120,7 @@ export class SoleReplica {
   give(cells: readonly PlacedCell[], sink: WriteSink): ReplicaOutcome | CassioError | undefined {
     const { store, local } = this.parts
     invariant(cells.length > 0, 'a group has cells')
-    const refusal = local.writeTogether(store, cells, sink)
-    if (refusal === undefined) for (const { cell } of cells) this.written.keep(cell)
-    return refusal
+    return local.writeTogether(store, cells, sink)
   }
 
   private read(key: Buffer, partition: number, hash: number): Promise<Buffer | undefined> {

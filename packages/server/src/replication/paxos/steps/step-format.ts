@@ -22,11 +22,11 @@ import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
  *    0  u32  id
  *    4  f64  deadline, by the receiver's monotonic clock
  *   12  u8   `StepKind`
- *   13  u8   which stamps follow: 1 ballot, 2 known, 4 parent
+ *   13  u8   which stamps follow: 1 ballot, 2 parent
  *   14  u32  epoch
  *   18  u32  partition
  *   22  u16  bytes of the key; 0 if a cell follows, which contains the key
- *   24       the stamps, the key, and the cell or difference
+ *   24       the stamps, and the key or the cell
  *
  * STEP_ACK:
  *
@@ -43,25 +43,23 @@ const Request = Object.freeze({
   keyBytes: 22,
   rest: 24,
 })
-const Has = Object.freeze({ ballot: 1, known: 2, parent: 4 })
+const Has = Object.freeze({ ballot: 1, parent: 2 })
 const Answer = Object.freeze({ outcome: 4, fence: 5, rest: 13 })
-const Outcome = Object.freeze({ nothing: 0, cell: 1, known: 2, above: 3, baseMissing: 4 })
+const Outcome = Object.freeze({ nothing: 0, cell: 1, above: 2 })
 
 /** The stamps that each kind must have, and those that it may have. */
 const STAMPS: readonly (readonly [required: number, allowed: number] | undefined)[] = Object.assign(
   [],
   {
-    [StepKind.prepare]: [Has.ballot, Has.ballot | Has.known],
+    [StepKind.prepare]: [Has.ballot, Has.ballot],
     [StepKind.accept]: [0, Has.ballot | Has.parent],
-    [StepKind.look]: [0, Has.known],
-    [StepKind.change]: [Has.known, Has.ballot | Has.known | Has.parent],
+    [StepKind.look]: [0, 0],
     [StepKind.spread]: [0, Has.parent],
   },
 )
 
 export function stepBytes(step: Step): number {
-  const body = step.cell?.length ?? step.key.length + (step.difference?.length ?? 0)
-  return Request.rest + stampsBytes(stampsOf(step)) + body
+  return Request.rest + stampsBytes(stampsOf(step)) + (step.cell ?? step.key).length
 }
 
 /** Fills `stepBytes` bytes. */
@@ -72,7 +70,7 @@ export function writeStep(
   deadlineMs: number,
   step: Step,
 ): void {
-  const { ballot, known, parent, key, cell, difference } = step
+  const { ballot, parent, key, cell } = step
   writeUint32(target, from + Call.id, id)
   target.writeDoubleBE(deadlineMs, from + Call.deadline)
   target[from + Request.kind] = step.kind
@@ -82,10 +80,8 @@ export function writeStep(
   writeUint16(target, from + Request.keyBytes, cell === undefined ? key.length : 0)
   let at = from + Request.rest
   if (ballot !== undefined) at = put(ballot, target, at)
-  if (known !== undefined) at = put(known, target, at)
   if (parent !== undefined) at += target.write(parent, at, STAMP_BYTES, 'hex')
-  at = put(cell ?? key, target, at)
-  if (difference !== undefined) put(difference, target, at)
+  put(cell ?? key, target, at)
 }
 
 /** @returns a step whose bytes are views of `source`; undefined if it is malformed. */
@@ -101,19 +97,14 @@ export function readStep(source: Buffer, from: number, to: number): Step | undef
   const hasCell = kind === StepKind.accept || kind === StepKind.spread
   const isValid = hasCell
     ? keyBytes === 0 && cellFault(source, keyAt, to) === undefined
-    : keyBytes > 0 &&
-      keyBytes <= KEY_BYTES_MAX &&
-      (kind === StepKind.change ? keyTo <= to : keyTo === to)
+    : keyBytes > 0 && keyBytes <= KEY_BYTES_MAX && keyTo === to
   if (!isValid) return undefined
   const key = hasCell ? cellKey(source, keyAt) : source.subarray(keyAt, keyTo)
   const epoch = readUint32(source, from + Request.epoch)
   const step = new Step(kind, epoch, readUint32(source, from + Request.partition), key)
   if (hasCell) step.cell = source.subarray(keyAt, to)
-  else if (kind === StepKind.change) step.difference = source.subarray(keyTo, to)
   const ballotAt = from + Request.rest
-  const knownAt = ballotAt + stampsBytes(has & Has.ballot)
-  if ((has & Has.ballot) !== 0) step.ballot = source.subarray(ballotAt, knownAt)
-  if ((has & Has.known) !== 0) step.known = source.subarray(knownAt, knownAt + STAMP_BYTES)
+  if ((has & Has.ballot) !== 0) step.ballot = source.subarray(ballotAt, ballotAt + STAMP_BYTES)
   if ((has & Has.parent) !== 0) step.parent = stampText(source, keyAt - STAMP_BYTES)
   return step
 }
@@ -137,7 +128,7 @@ export function readAnswer(source: Buffer, from: number, to: number): StepAnswer
   if (at > to) return undefined
   const outcome = source[from + Answer.outcome]!
   const fenceMs = source.readDoubleBE(from + Answer.fence)
-  if (!Number.isSafeInteger(fenceMs) || outcome > Outcome.baseMissing) return undefined
+  if (!Number.isSafeInteger(fenceMs) || outcome > Outcome.above) return undefined
   if (outcome === Outcome.above) {
     return to - at === STAMP_BYTES ? refusalAbove(copyOfStamp(source, at)) : undefined
   }
@@ -146,8 +137,6 @@ export function readAnswer(source: Buffer, from: number, to: number): StepAnswer
   if (outcome === Outcome.nothing && fenceMs === 0) return TAKEN
   const answer = new StepAnswer()
   answer.fenceMs = fenceMs
-  answer.isKnown = outcome === Outcome.known
-  answer.isBaseMissing = outcome === Outcome.baseMissing
   if (hasCell) answer.cell = source.subarray(at, to)
   return answer
 }
@@ -165,19 +154,17 @@ export function isCell(cell: unknown): boolean {
   )
 }
 
-function outcomeOf({ above, cell, isKnown, isBaseMissing }: StepAnswer): number {
+function outcomeOf({ above, cell }: StepAnswer): number {
   if (above !== undefined) return Outcome.above
-  if (cell !== undefined) return Outcome.cell
-  if (isKnown) return Outcome.known
-  return isBaseMissing ? Outcome.baseMissing : Outcome.nothing
+  return cell === undefined ? Outcome.nothing : Outcome.cell
 }
 
-function stampsOf({ ballot, known, parent }: Step): number {
-  return (ballot ? Has.ballot : 0) | (known ? Has.known : 0) | (parent ? Has.parent : 0)
+function stampsOf({ ballot, parent }: Step): number {
+  return (ballot ? Has.ballot : 0) | (parent ? Has.parent : 0)
 }
 
 function stampsBytes(has: number): number {
-  return STAMP_BYTES * ((has & 1) + ((has >> 1) & 1) + (has >> 2))
+  return STAMP_BYTES * ((has & 1) + (has >> 1))
 }
 
 /** @returns the offset behind the bytes. */

@@ -25,10 +25,8 @@ export const StepKind = Object.freeze({
   accept: 2,
   /** The replica returns its cell, and promises nothing. */
   look: 3,
-  /** Like `accept`, but the cell is sent as its `difference` from the cell that `known` names. */
-  change: 4,
   /** A replica outside the home takes a decided `cell`, and passes it on within its datacenter. */
-  spread: 5,
+  spread: 4,
 })
 export type StepKind = (typeof StepKind)[keyof typeof StepKind]
 
@@ -37,7 +35,6 @@ export const STEP_METHODS = Object.freeze({
   [StepKind.prepare]: 'serial-prepare',
   [StepKind.accept]: 'serial-accept',
   [StepKind.look]: 'serial-look',
-  [StepKind.change]: 'serial-accept-change',
   [StepKind.spread]: 'serial-spread',
 } as const)
 
@@ -45,10 +42,6 @@ export const STEP_METHODS = Object.freeze({
 export class Step {
   ballot: Buffer | undefined = undefined
   cell: Buffer | undefined = undefined
-  /** See `applyDifference`. */
-  difference: Buffer | undefined = undefined
-  /** The stamp of a cell that the caller has. A replica that has the same cell need not send it. */
-  known: Buffer | undefined = undefined
   /**
    * The version that the round has found (`versionOf`). Watches learn from it which versions have
    * taken effect. Earlier releases send none.
@@ -85,10 +78,6 @@ export class StepAnswer {
   above: Buffer | undefined = undefined
   /** It may be a view of the store's memory, and is valid only during the call of the sink. */
   cell: Buffer | undefined = undefined
-  /** The replica has the cell that `Step.known` names. */
-  isKnown = false
-  /** The replica lacks the cell that a difference was made from, and has taken nothing. */
-  isBaseMissing = false
   /** For a prepare: the replica may have purged tombstones of the key up to this time. */
   fenceMs = 0
 }

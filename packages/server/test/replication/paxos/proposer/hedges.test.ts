@@ -4,7 +4,7 @@ import { DEFAULT_TUNING } from '../../../../src/replication/paxos/common/paxos-t
 import { withCluster } from '../../../node/support'
 import { RespClient } from '../../../protocols/redis/resp-client'
 import { partsOf } from '../../transactions/internals'
-import { interceptSteps, recordSteps } from '../steps/steps'
+import { recordSteps } from '../steps/steps'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -12,7 +12,7 @@ const HOLD_MS = DEFAULT_TUNING.holdMs
 const THREE = { nodes: 3, seed: 1, node: { sync: 'periodic' } } as const
 
 /** Counts the steps of a kind from now on, for each node. */
-function counted(cluster: SimulatedCluster, kind: 'prepare' | 'accept' | 'change'): () => number[] {
+function counted(cluster: SimulatedCluster, kind: 'prepare' | 'accept'): () => number[] {
   const steps = recordSteps()
   const replicas = [0, 1, 2].map((node) => partsOf(cluster, node).serial.steps.parts.replica)
   return () => replicas.map((replica) => steps(kind, replica).length)
@@ -106,34 +106,5 @@ test('spare replicas: the coordinator stops: the spare replica first gets the la
     await cluster.advance(HOLD_MS)
     expect(storedOn(cluster, spare, 'n')).toBeDefined()
     expect(storedOn(cluster, spare, 'n')).toEqual(storedOn(cluster, partner, 'n'))
-  })
-})
-
-test.each<[string, (i: number) => (string | number)[]]>([
-  ['a queue', (i) => (i % 2 === 0 ? ['LPUSH', 'list', `${i}`.padEnd(200)] : ['RPOP', 'list'])],
-  ['a stream', (i) => ['XADD', 'stream', '*', 'n', i]],
-])('spare replicas: %s changes at both ends: replicas get only differences', async (_, words) => {
-  // Above this level, both would take the large form.
-  await withCluster({ ...THREE, node: { ...THREE.node, featureLevelMax: 2 } }, async (cluster) => {
-    const client = await RespClient.dial(cluster)
-    const texts = Array.from({ length: 200 }, (_, i) => `old ${i}`.padEnd(200))
-    await cluster.run(client.ask('RPUSH', 'list', ...texts))
-    await cluster.run(client.ask('XADD', 'stream', '*', 'all', texts.join('')))
-    await cluster.advance(2 * HOLD_MS)
-    const answers: { isBaseMissing: boolean }[] = []
-    interceptSteps(['change'], async (_, serve) => {
-      const answer = await serve()
-      answers.push(answer)
-      return answer
-    })
-    const accepts = counted(cluster, 'accept')
-    await repeat(cluster, 40, (i) => client.ask(...words(i)))
-    await cluster.advance(2 * HOLD_MS)
-    const [, first, second] = accepts()
-    expect(answers).toHaveLength(first! + second!)
-    expect(answers.filter(({ isBaseMissing }) => isBaseMissing)).toEqual([])
-    const key = String(words(0)[1])
-    expect(storedOn(cluster, 1, key)).toEqual(storedOn(cluster, 0, key))
-    expect(storedOn(cluster, 2, key)).toEqual(storedOn(cluster, 0, key))
   })
 })
