@@ -1,15 +1,18 @@
 /**
  * What each shortcut gains: the same work on two clusters, of which one has it switched off.
  *
- *   npm run bench -- shortcuts [--small] [--only PART_OF_A_NAME,…] [--rounds 5]
+ *   npm run bench -- shortcuts [--small] [--only PART_OF_A_NAME,…] [--rounds 11]
  *     [--out bench/results/shortcuts] [--json]
+ *
+ * `--out` replaces the rows that were measured, and keeps the other rows of that report.
  */
+const { existsSync, readFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { parseArgs } = require('node:util')
 const { describeMachine } = require('./common/machine')
-const { number, spreadText, table } = require('./common/markdown')
 const { spreadOf } = require('./common/spread')
 const { writeResults } = require('./common/write-results')
+const { markdownOf, merged, rowOf } = require('./shortcuts/report')
 const { Side } = require('./shortcuts/side')
 const { WORKLOADS } = require('./shortcuts/workloads')
 
@@ -22,23 +25,25 @@ const { values } = parseArgs({
     json: { type: 'boolean', default: false },
   },
 })
-const rounds = Number(values.rounds ?? (values.small ? 1 : 5))
+const rounds = Number(values.rounds ?? (values.small ? 1 : 11))
 const size = values.small
   ? { warmUpMs: 0, roundMs: 100, keys: 200 }
-  : { warmUpMs: 1_200, roundMs: 400, keys: 30_000 }
+  : { warmUpMs: 3_000, roundMs: 500, keys: 30_000 }
 
 async function main() {
   const isChosen = ([name]) => values.only.split(',').some((part) => name.includes(part))
+  const measured = describeRun()
   const results = []
   for (const [shortcut, workload] of Object.entries(WORKLOADS).filter(isChosen)) {
     const result = await compare(shortcut, workload)
     console.error(rowOf(result).join('; '))
-    results.push(result)
+    results.push({ ...result, measured })
   }
-  const report = { machine: describeMachine(tmpdir()), rounds, results }
-  const json = `${JSON.stringify(report, undefined, 2)}\n`
-  if (values.out !== undefined) writeResults(values.out, markdownOf(report), json)
-  process.stdout.write(values.json ? json : markdownOf(report))
+  if (values.out !== undefined) {
+    const all = merged(savedResults(values.out), results)
+    writeResults(values.out, markdownOf(all), jsonOf(all))
+  }
+  process.stdout.write(values.json ? jsonOf(results) : markdownOf(results))
 }
 
 /** Both clusters run from the start and take turns. Gains are ratios within each round. */
@@ -69,24 +74,18 @@ async function compare(shortcut, workload) {
   }
 }
 
-function rowOf({ shortcut, workload, failed, rate, rateGain, cpuGain }) {
-  const gains = [rateGain, cpuGain].map((gain) => spreadText(gain, '×'))
-  const note = failed.some(Boolean) ? ` (failed: ${failed[0]} with it, ${failed[1]} without)` : ''
-  return [`\`${shortcut}\``, workload + note, number(rate.median), ...gains]
+function savedResults(path) {
+  return existsSync(`${path}.json`) ? JSON.parse(readFileSync(`${path}.json`, 'utf8')).results : []
 }
 
-function markdownOf({ machine, results }) {
-  const { cpu, cores, node, load, commit } = machine
-  const head = ['shortcut', 'work', 'a second', 'speed', 'processor time']
-  return `# What shortcuts gain
+function jsonOf(results) {
+  return `${JSON.stringify({ results }, undefined, 2)}\n`
+}
 
-\`npm run bench:shortcuts\` on ${cores} cores (${cpu}), Node ${node}, load ${load}, ${commit}.
-
-*Speed* is the rate with the shortcut over the rate without it. *Processor time* is what the nodes need for one call without it,
-over what they need with it. Medians of up to ${rounds} rounds, with their spread. Nodes and load share the cores.
-
-${table(head, results.map(rowOf))}
-`
+function describeRun() {
+  const { at, cpu, cores, node, load, commit } = describeMachine(tmpdir())
+  const machine = `${cores} cores (${cpu}), Node ${node}, load ${load}`
+  return `${at.slice(0, 10)}, ${commit}: up to ${rounds} rounds of ${size.roundMs} ms on ${machine}.`
 }
 
 main().catch((error) => {

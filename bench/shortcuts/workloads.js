@@ -45,6 +45,13 @@ function fillChains(_, side) {
   return side.redis().hset('hash', Object.fromEntries(fields))
 }
 
+/** Makes the large hashes h0, h1, …, with the fields 0 to 99 of 100 bytes each. */
+async function fillHashes(side, count) {
+  const redis = side.redis()
+  const fields = Array.from({ length: 100 }, (_, field) => [field, 'v'.repeat(100)]).flat()
+  for (let i = 0; i < count; i += 1) await redis.hset(`h${i}`, ...fields)
+}
+
 /** Calls of one SDK client. */
 function bySdk(what, { nodes, callers, flags, fill }, call) {
   const prepare = async (side) => {
@@ -97,9 +104,10 @@ function pipelined(verb, valueBytes, depth) {
 }
 
 /** Like `pipelined`, for any command whose answers all have this size. */
-function pipelinedWords(what, answerBytes, wordsOf) {
+function pipelinedWords(what, answerBytes, wordsOf, fill) {
   const depth = 16
   const prepare = async (side) => {
+    await fill?.(side)
     const chunk = (_, first) =>
       Buffer.from(Array.from({ length: depth }, (_, i) => encode(wordsOf(first, i))).join(''))
     const chunks = Array.from({ length: Math.ceil(side.keys / depth) }, chunk)
@@ -127,32 +135,6 @@ function stored(count, valueBytes) {
     }
   }
 }
-
-/** A collection of this size would have a cell for each element, and no large one. */
-const longString = byRedis(
-  'SETRANGE in a string of 256 KiB',
-  {
-    nodes: 3,
-    callers: 1,
-    fill: (_, side) => side.redis().set('text', 'v'.repeat(256 * KIB)),
-  },
-  (redis, serial) => redis.setrange('text', 0, serial),
-)
-
-/** A busy key's rounds skip the prepare, so this one is written too seldom to be busy. */
-const manyLargeStrings = byRedis(
-  'SETRANGE in 100 strings of 100 KiB',
-  {
-    nodes: 3,
-    callers: 1,
-    flags: ['--shortcuts-off', 'paxos.busy-keys'],
-    async fill(_, side) {
-      const redis = side.redis()
-      for (let i = 0; i < 100; i += 1) await redis.set(`s${i}`, 'v'.repeat(100 * KIB))
-    },
-  },
-  (redis, serial) => redis.setrange(`s${serial % 100}`, 0, serial),
-)
 
 const hotScript = (isSpread) =>
   byRedis('a script on two hot keys', { nodes: 3, callers: 24, isSpread }, (redis) =>
@@ -196,7 +178,6 @@ const WORKLOADS = {
   'paxos.busy-keys': byRedis('INCR of one key', { nodes: 3, callers: 1 }, (redis) =>
     redis.incr('n'),
   ),
-  'paxos.cell-differences': longString,
   'paxos.idle-keys': byRedis(
     'a refused SET NX of a key that was busy',
     { nodes: 3, callers: 1 },
@@ -207,7 +188,6 @@ const WORKLOADS = {
     ':1\r\n'.length,
     (chunk, i) => [...['SETRANGE', `k${chunk}.${i}`, '0', 'v']],
   ),
-  'paxos.known-cells': manyLargeStrings,
   'paxos.leaders': {
     what: 'increment of one key; 6 SDK clients, 24 at a time, 3 nodes',
     nodes: 3,
@@ -253,14 +233,15 @@ const WORKLOADS = {
     (redis, serial) => redis.eval(FIELD_CHAIN, 1, 'hash', (serial * 7_919) % FIELDS),
   ),
   'collections.known-elements': byRedis(
-    'HINCRBY of a few fields of a large hash',
-    { nodes: 3, callers: 1, flags: PERIODIC, fill: fillChains },
-    (redis, serial) => redis.hincrby('hash', serial % 16, 1),
+    'HINCRBY of a few fields of 16 large hashes',
+    { nodes: 3, callers: 16, flags: PERIODIC, fill: (_, side) => fillHashes(side, 16) },
+    (redis, serial, caller) => redis.hincrby(`h${caller}`, `n${serial % 4}`, 1),
   ),
-  'collections.sole-writes': byRedis(
-    'HSET on a large hash',
-    { nodes: 1, callers: 1, flags: PERIODIC, fill: fillChains },
-    (redis, serial) => redis.hset('hash', serial % FIELDS, serial),
+  'collections.sole-writes': pipelinedWords(
+    'HSET of 256 large hashes',
+    ':0\r\n'.length,
+    (chunk, i) => ['HSET', `h${(chunk * 16 + i) % 256}`, `${chunk % 100}`, `${chunk}`.padEnd(100)],
+    (side) => fillHashes(side, 256),
   ),
   'collections.kept-values': bySdk(
     'get of a list of 1,000 elements',
@@ -293,19 +274,6 @@ const WORKLOADS = {
     (client) => client.repair(),
   ),
   'moves.copy': moving,
-  'moves.sums': moving,
-  'sql.by-key': bySdk(
-    'UPDATE by the primary key',
-    {
-      nodes: 3,
-      callers: 1,
-      async fill({ sql }) {
-        await sql.applySchema('CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, n INTEGER) STRICT')
-        await sql.write('INSERT INTO t VALUES (1, 0)')
-      },
-    },
-    ({ sql }) => sql.write('UPDATE t SET n = n + 1 WHERE id = 1'),
-  ),
   'client.replica-routing': bySdk(
     'get with one replica of each key',
     { nodes: 3, callers: 256, flags: ['--rf', '1'], fill: stored(1_000, 100) },

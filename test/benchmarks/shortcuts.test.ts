@@ -9,7 +9,17 @@ const TIMEOUT_MS = 300_000
 interface Result {
   readonly shortcut: string
   readonly rateGain: { readonly median: number }
+  readonly cpuGain: { readonly median: number }
 }
+
+const { verdictOf } = require('../../bench/shortcuts/verdict') as {
+  verdictOf(result: Pick<Result, 'shortcut' | 'cpuGain'>): string
+}
+const { markdownOf } = require('../../bench/shortcuts/report') as {
+  markdownOf(results: readonly Result[]): string
+}
+
+const read = (path: string) => readFileSync(resolve(ROOT, path), 'utf8')
 
 function node(...args: string[]): unknown {
   // It blocks this process: jest could not end the test.
@@ -17,14 +27,27 @@ function node(...args: string[]): unknown {
   return JSON.parse(execFileSync(process.execPath, args, options))
 }
 
-test('benchmarks: shortcuts: each has a workload, and a row in the architecture', () => {
+test('benchmarks: shortcuts: each has a workload, a row in the manual, and a saved figure that meets the rule', () => {
   const names = "JSON.stringify(Object.keys(require('./bench/shortcuts/workloads').WORKLOADS))"
   const measured = node('--print', names) as string[]
   const ofNodes = measured.filter((name) => !name.startsWith('client.'))
   expect(ofNodes.toSorted()).toEqual(SHORTCUTS.toSorted())
-  const page = readFileSync(resolve(ROOT, 'docs/internals/architecture.md'), 'utf8')
+  const page = read('docs/internals/architecture.md')
   const rows = [...page.matchAll(/^\| `([a-z]+\.[a-z-]+)` \|/gm)].map((match) => match[1])
   expect(rows.toSorted()).toEqual(measured.toSorted())
+  const { results } = JSON.parse(read('bench/results/shortcuts.json')) as { results: Result[] }
+  const kept = results.filter((result) => verdictOf(result) !== 'remove')
+  expect(kept.map(({ shortcut }) => shortcut).toSorted()).toEqual(measured.toSorted())
+  expect(read('bench/results/shortcuts.md')).toBe(markdownOf(results))
+})
+
+test.each([
+  ['paxos.leaders', 1.25, 'keep'],
+  ['paxos.leaders', 1.24, 'remove'],
+  ['redis.gathered-reads', 1.01, 'keep for plain requests'],
+  ['redis.gathered-reads', 1, 'remove'],
+])('benchmarks: shortcuts: %s with a saving of %d: %s', (shortcut, median, verdict) => {
+  expect(verdictOf({ shortcut, cpuGain: { median } })).toBe(verdict)
 })
 
 test(

@@ -1,8 +1,8 @@
 import { type Ports, type Tuning, tuningOf } from '@cassiopeia/env'
 
 /**
- * The shortcuts of a node, which the option `shortcutsOff` switches off. docs/internals/architecture.md says
- * what each does and gains.
+ * The shortcuts of a node, which the option `shortcutsOff` switches off.
+ * docs/internals/architecture.md says what each shortcut does, and how much it must save.
  */
 export const SHORTCUTS = [
   // Plain operations
@@ -12,10 +12,8 @@ export const SHORTCUTS = [
 
   // Atomic operations
   'paxos.busy-keys',
-  'paxos.cell-differences',
   'paxos.idle-keys',
   'paxos.immediate-changes',
-  'paxos.known-cells',
   'paxos.leaders',
   'paxos.sole-replica',
 
@@ -40,17 +38,20 @@ export const SHORTCUTS = [
   'redis.plain-mset',
   'redis.plain-requests',
 
-  // SQL
-  'sql.by-key',
-
   // Repair and moves
   'repair.cached-roots',
   'moves.copy',
-  'moves.sums',
 ] as const
 
 /** Shortcuts of earlier releases. `shortcutsOff` accepts their names, which have no effect. */
-export const FORMER_SHORTCUTS: readonly string[] = ['paxos.peer-batches', 'paxos.spare-replicas']
+export const FORMER_SHORTCUTS: readonly string[] = [
+  'moves.sums',
+  'paxos.cell-differences',
+  'paxos.known-cells',
+  'paxos.peer-batches',
+  'paxos.spare-replicas',
+  'sql.by-key',
+]
 
 export type Shortcut = (typeof SHORTCUTS)[number]
 

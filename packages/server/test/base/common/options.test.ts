@@ -24,6 +24,13 @@ function violations(changes: object): string {
 }
 
 describe('node options', () => {
+  it('node options: shortcutsOff: removed shortcuts are accepted, and unknown names are not', () => {
+    const paxos = ['cell-differences', 'known-cells', 'peer-batches', 'spare-replicas']
+    const removed = [...paxos.map((name) => `paxos.${name}`), 'moves.sums', 'sql.by-key']
+    expect(violations({ shortcutsOff: removed })).toBe('')
+    expect(violations({ shortcutsOff: ['sql.by-name'] })).toMatch("no shortcut 'sql.by-name'")
+  })
+
   it('node options: files: one spelling, 30 days by default, and memory for the mover', () => {
     const { filesSetting, memory } = parseNodeOptions({ ...OPTIONS, files: 'S3://acme//files/' })
     expect(filesSetting).toEqual({ address: 's3://acme/files', keepMs: 30 * 86_400_000 })
