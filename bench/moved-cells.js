@@ -1,7 +1,6 @@
 /**
  * What it costs the processors to take cells that move to a node, and to make sure that none is
- * missing: each in the present way, and in that of members of earlier versions. Real stores,
- * without sockets.
+ * missing. Real stores, without sockets.
  *
  *   npm run bench -- moved-cells [--cells 30000] [--value-bytes 1024]
  *     [--out bench/results/moved-cells] [--json]
@@ -73,10 +72,9 @@ async function measure(directory) {
     inBulk: await micros(() => bulk(second)),
   }
   for (const { store } of nodes) await store.flush()
-  const compare = (sumsUp) => () => compareAll(nodes.slice(0, REPLICAS), sumsUp)
-  await compare(false)()
-  await compare(true)()
-  const compared = { byKeys: await micros(compare(false)), bySums: await micros(compare(true)) }
+  const compare = () => compareAll(nodes.slice(0, REPLICAS))
+  await compare()
+  const compared = { byKeys: await micros(compare) }
   for (const { store } of nodes) await store.close()
   return { written, compared }
 }
@@ -120,8 +118,8 @@ async function openNode(directory) {
   return { store, peer }
 }
 
-async function compareAll([own, ...nodes], sumsUp) {
-  const others = nodes.map(({ peer }, i) => ({ name: `${i}`, peer, sumsUp }))
+async function compareAll([own, ...nodes]) {
+  const others = nodes.map(({ peer }, i) => ({ name: `${i}`, peer }))
   const plan = {
     epoch: 1,
     partitions: PARTITIONS,
@@ -155,8 +153,9 @@ function report(results) {
 function markdownOf({ cpu, cores, node, commit, at, load }, { written, compared }) {
   const us = (value) => `${number(value)} µs`
   const rows = [
-    ['written by the node that they move to', us(written.oneByOne), us(written.inBulk)],
-    [`compared by ${REPLICAS} replicas`, us(compared.byKeys), us(compared.bySums)],
+    ['written one by one', us(written.oneByOne)],
+    ['written in bulk, as a move does', us(written.inBulk)],
+    [`compared by ${REPLICAS} replicas`, us(compared.byKeys)],
   ]
   return `# Cells that move
 
@@ -165,7 +164,7 @@ Processor time of all threads for each of ${whole(count)} cells with values of $
 
 ${cpu}, ${cores} cores, Node ${node}, ${commit}, ${at}, load ${load}
 
-${table(['', 'one by one', 'now'], rows)}
+${table(['', 'time'], rows)}
 `
 }
 

@@ -34,7 +34,7 @@ deepTest(
 )
 
 test(
-  'benchmarks: moved cells, small: all are written and compared in both ways',
+  'benchmarks: moved cells, small: all are written in both ways, and compared',
   () => {
     const output = execFileSync(
       process.execPath,
