@@ -208,7 +208,9 @@ export class SimFileSystem {
   put(path: string, bytes: Uint8Array): void {
     const directory = posix.dirname(normalise(path))
     this.makeDirectory(directory)
-    this.create(path, 'put').append(bytes)
+    const inode = this.create(path, 'put')
+    inode.append(bytes)
+    inode.sync(inode.beginSync(bytes.length))
     this.syncDirectory(directory, this.changeSequence)
   }
 

@@ -191,3 +191,10 @@ describe('sim disk: faults', () => {
     await expect(world.simulation.run(both)).rejects.toThrow('two appends at once')
   })
 })
+
+test('simulated disk: a file that a test has put there: survives a power cut', () => {
+  const { node } = makeWorld()
+  node.disk.put('/data/a', Buffer.from('copied'))
+  node.powerCut('drop')
+  expect(node.disk.peek('/data/a').toString()).toBe('copied')
+})
