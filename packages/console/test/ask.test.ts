@@ -12,7 +12,7 @@ test.each([
 ])('console: requests: %s: the problem says so', async (_, isLate, answer, message) => {
   const deadline = isLate ? AbortSignal.abort() : new AbortController().signal
   jest.spyOn(AbortSignal, 'timeout').mockReturnValue(deadline)
-  jest.spyOn(globalThis, 'fetch').mockImplementation(answer as typeof fetch)
+  jest.spyOn(globalThis, 'fetch').mockImplementation(answer as unknown as typeof fetch)
   const problem = await askJson('/v1/items/a', { isWrite: true }).catch((error) => error)
   expect(problem).toMatchObject({ status: 0, message, mayBeApplied: true })
 })

@@ -7,7 +7,7 @@ import type {
 } from '@cassiopeia/protocol'
 import { renderBar } from './bar'
 import type { Style } from './style'
-import { type Column, renderTable } from './table'
+import { type Column, compareAddresses, renderTable } from './table'
 import { formatBytes, formatDuration } from './units'
 
 const STEPS = Object.freeze({
@@ -65,7 +65,9 @@ export function adviseOnMembers({ members, replicationFactor, scheme }: NodeStat
   // Without a scheme, several names among the holders are only labels.
   const named = new Set(holders.map(({ datacenter }) => datacenter))
   const isNew = (name: string) => !named.has(name) && (scheme !== undefined || named.size === 1)
-  for (const { address, datacenter } of [...joined].sort(byAddress)) {
+  for (const { address, datacenter } of [...joined].sort((a, b) =>
+    compareAddresses(a.address, b.address),
+  )) {
     const former = holders.find((each) => each.address === address)
     if (former === undefined && isNew(datacenter)) {
       newDatacenters.set(datacenter, (newDatacenters.get(datacenter) ?? 0) + 1)
@@ -203,10 +205,8 @@ interface Placed {
 }
 
 function byPlace(a: Placed, b: Placed): number {
-  return (a.datacenter ?? '').localeCompare(b.datacenter ?? '', 'en') || byAddress(a, b)
-}
-
-/** Sorts ports by number: 9000 before 10000. */
-function byAddress(a: { readonly address: string }, b: { readonly address: string }): number {
-  return a.address.localeCompare(b.address, 'en', { numeric: true })
+  return (
+    (a.datacenter ?? '').localeCompare(b.datacenter ?? '', 'en') ||
+    compareAddresses(a.address, b.address)
+  )
 }

@@ -6,7 +6,7 @@ const TIMEOUT_MS = 15_000
 export interface RequestOptions {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE'
   readonly headers?: Readonly<Record<string, string>>
-  readonly body?: BodyInit
+  readonly body?: NonNullable<RequestInit['body']>
   /** Whether a POST changes data. PUT and DELETE always do. */
   readonly isWrite?: boolean
   /** Whether the caller sends the request again by itself if the node does not answer. */
@@ -21,7 +21,7 @@ export function ask(path: string, options: RequestOptions = {}): Promise<Respons
 }
 
 export function askJson<Answer>(path: string, options: RequestOptions = {}): Promise<Answer> {
-  return askAndRead(path, options, (response) => response.json())
+  return askAndRead(path, options, (response) => response.json() as Promise<Answer>)
 }
 
 /** The time limit also covers the body, so a failure of `read` is reported like one of `fetch`. */

@@ -453,7 +453,7 @@ function parseVersions(
 }
 
 function parseTarget(target: Fields<TargetPlacement> | null): TargetPlacement {
-  if (typeof target !== 'object' || target === null) throw invalidField('a goal')
+  if (typeof target !== 'object' || target === null) throw invalidField('a target')
   const { members, replicationFactor, placement, scheme, tables, keyspaces } = target
   if (!Array.isArray(members) || members.length === 0) throw invalidField('members')
   members.forEach(checkMember)

@@ -26,7 +26,10 @@ export function gzipBlock(bytes: Uint8Array): Buffer {
  */
 export function inflateBlock(bytes: Uint8Array, size: number): Buffer | undefined {
   try {
-    const options = { maxOutputLength: Math.max(size, 1), chunkSize: Math.max(size, 64) }
+    const options = {
+      maxOutputLength: Math.max(size, 1),
+      chunkSize: Math.max(size, CHUNK_BYTES_MIN),
+    }
     const inflated = inflateRawSync(bytes, options)
     return inflated.length === size ? inflated : undefined
   } catch {

@@ -2,7 +2,8 @@ import { quorum, ReplicaOutcome, STAMP_BYTES } from '@cassiopeia/protocol'
 import { WriteCore, WriteStep } from '../../../src/replication/coordinator/write-core'
 import { atRest } from './quorums'
 
-const { applied, dominated, overloaded, staleMap, storage, expired, fenced } = ReplicaOutcome
+const { applied, dominated, overloaded, staleMap, storage, expired, belowRepairCutoff } =
+  ReplicaOutcome
 
 function stamp(ms: number): Buffer {
   const bytes = Buffer.alloc(STAMP_BYTES + 3)
@@ -183,7 +184,7 @@ describe('write core', () => {
 
   test('a repair cutoff is a refusal where enough others take the write', () => {
     const core = begun(3, 2)
-    expect(core.onOutcome(0, fenced, stamp(9), 3)).toBe(WriteStep.wait)
+    expect(core.onOutcome(0, belowRepairCutoff, stamp(9), 3)).toBe(WriteStep.wait)
     core.onOutcome(1, applied)
     expect(core.onOutcome(2, applied)).toBe(WriteStep.written)
     expect(core.received).toBe(2)
@@ -192,8 +193,8 @@ describe('write core', () => {
 
   test('a write that repair cutoffs keep from its level is stamped again above the highest', () => {
     const core = begun(3, 2)
-    core.onOutcome(0, fenced, stamp(9), 3)
-    expect(core.onOutcome(1, fenced, stamp(7), 3)).toBe(WriteStep.restamp)
+    core.onOutcome(0, belowRepairCutoff, stamp(9), 3)
+    expect(core.onOutcome(1, belowRepairCutoff, stamp(7), 3)).toBe(WriteStep.restamp)
     expect(core.newest.readUIntBE(0, 6)).toBe(9)
     core.begin(3, atRest(3, 2), false)
     for (let replica = 0; replica < 3; replica += 1) core.sent(replica)
@@ -203,9 +204,9 @@ describe('write core', () => {
 
   test('with a stamp of the client a repair cutoff is final, and nothing was applied', () => {
     const core = begun(3, 2, true)
-    core.onOutcome(0, fenced, stamp(9), 3)
-    expect(core.onOutcome(1, fenced, stamp(9), 3)).toBe(WriteStep.wait)
-    expect(core.onOutcome(2, fenced, stamp(9), 3)).toBe(WriteStep.failed)
+    core.onOutcome(0, belowRepairCutoff, stamp(9), 3)
+    expect(core.onOutcome(1, belowRepairCutoff, stamp(9), 3)).toBe(WriteStep.wait)
+    expect(core.onOutcome(2, belowRepairCutoff, stamp(9), 3)).toBe(WriteStep.failed)
     expect(core.mayBeApplied()).toBe(false)
   })
 
