@@ -1,14 +1,15 @@
 /**
- * The code for hosts without data: services with their checks, and the agent.
+ * The agent runs on each application host. It registers the host's services, and answers the host's
+ * programs as Consul would, from mirrors (local copies of key prefixes that stay current).
  *
- * - `catalog/` has the records of services and hosts, and the catalog that a mirror of them gives.
+ * - `catalog/` defines the records of services and hosts, and groups them by name.
  * - `checks/` runs health checks, and turns their results into a status.
- * - `http/` serves HTTP, and refuses web pages.
- * - `services/` has the services of this process, and keeps their keys under a lease.
- * - `copies/` has the agent's mirrors, their indexes, and the routes that read keys.
- * - `locks/` has Consul's sessions and locks.
- * - `consul/` and `dns/` answer as Consul does.
- * - `render/` keeps files equal to their templates.
+ * - `http/` serves HTTP, and refuses requests that come from web pages.
+ * - `services/` registers the services of this process, with their keys under a lease.
+ * - `copies/` has the agent's mirrors, their Consul indexes, and the routes that read keys.
+ * - `locks/` implements Consul's sessions and locks.
+ * - `consul/` and `dns/` implement Consul's HTTP API and DNS interface.
+ * - `render/` writes configuration files from templates, and keeps them current.
  * - `agent/` puts these together.
  */
 

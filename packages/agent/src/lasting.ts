@@ -1,2 +1,2 @@
-/** The options of a write whose key must not get the time to live of its keyspace. */
+/** Write options for a key that must never expire, even if its keyspace has a time to live. */
 export const LASTING = Object.freeze({ ttlMs: Number.POSITIVE_INFINITY })

@@ -1,15 +1,18 @@
 import { CassioError } from '@cassiopeia/protocol'
 
-/** A place for objects. `prefix` is empty, or ends with '/'. */
+/** Where a bucket's objects are stored. `prefix` is empty, or ends with '/'. */
 export type BucketAddress =
   | { readonly kind: 's3'; readonly bucket: string; readonly prefix: string }
   | { readonly kind: 'directory'; readonly path: string }
 
-/** S3's keys have at most 1,024 bytes. The rest is for our own names. */
+/** An S3 key has at most 1,024 bytes. This leaves 256 for the object's name after the prefix. */
 const PREFIX_BYTES_MAX = 768
 /** Wider than AWS's rule for new buckets, because old buckets and other servers allow more. */
 const BUCKET_NAME = /^[a-z0-9][\w.-]{1,253}[a-z0-9]$/i
-/** One letter is a drive of Windows. One slash is what a shell or `path.join` leaves of two. */
+/**
+ * Matches a URL scheme. It needs two letters, because `C:` is a Windows drive. One slash is enough,
+ * because a shell or `path.join` may turn `//` into `/`.
+ */
 const SCHEME = /^([a-z][a-z0-9+.-]+):\/|^(s3):/i
 
 /**
@@ -46,7 +49,7 @@ export function parseBucketAddress(text: string): BucketAddress {
   return { kind: 's3', bucket, prefix }
 }
 
-/** The one spelling of an address. */
+/** Returns the canonical spelling of an address. */
 export function formatBucketAddress(address: BucketAddress): string {
   if (address.kind === 'directory') return address.path
   return `s3://${address.bucket}/${address.prefix}`.slice(0, -1)

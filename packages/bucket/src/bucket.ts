@@ -1,14 +1,14 @@
 import { CassioError } from '@cassiopeia/protocol'
 
 /**
- * Named objects that are written whole: a part of an S3 bucket, or a directory.
+ * A store of named objects, each written whole: a prefix of an S3 bucket, or a directory.
  *
- * A name has parts separated by '/', and is relative to `address`. Each method repeats its request
- * while the failure may pass, and then rejects with a `CassioError` that says what to do:
+ * A name has parts separated by '/', and is relative to `address`. Each method retries its request
+ * after transient failures. When it gives up, it rejects with a `CassioError` that says what to do:
  * CASSIO_BUCKET_UNAVAILABLE if a later attempt may succeed, CASSIO_BUCKET_REFUSED if credentials,
- * permissions or the address are wrong. A `put` or `delete` that failed may still take effect.
+ * permissions or the address are wrong. A failed `put` or `delete` may still take effect.
  *
- * A bucket may return other bytes than it was given, so callers check what they read.
+ * A bucket may return corrupted bytes, so callers check what they read.
  */
 export interface Bucket {
   /** The address for messages: s3://BUCKET/PREFIX, or a path. */
@@ -48,7 +48,7 @@ export interface ListedObject {
 /** The largest object. It is far below the 5 GiB from which S3 needs a multipart upload. */
 export const OBJECT_BYTES_MAX = 64 * 1024 * 1024
 
-/** An object exists, but cannot be read until it is restored from an archive. Others can be. */
+/** The object exists, but must be restored from an archive. Other objects remain readable. */
 export class ArchivedObject extends CassioError {
   constructor(message: string, advice: string) {
     super('CASSIO_BUCKET_REFUSED', message, { advice })

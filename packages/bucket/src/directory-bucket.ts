@@ -9,11 +9,11 @@ import {
 } from './bucket'
 import { checkFolder, checkName, checkObject, isOwnName } from './names'
 
-/** Objects are written here, and renamed when they are durable. */
+/** An object is first written to this folder, and is renamed into place once it is durable. */
 const PARTIAL = '.partial'
 /** A partial file of this age was left by a process that has died. */
 const PARTIAL_AGE_MAX_MS = 24 * 3_600_000
-/** A `delete` may remove the empty folder that a `put` has just made. */
+/** The rename is retried, as a `delete` may remove the empty folder that `put` has just made. */
 const RENAME_ATTEMPTS = 3
 const REFUSALS: readonly unknown[] = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST', 'EISDIR']
 

@@ -1,6 +1,6 @@
 /**
- * Buckets for backups and files. `bucket.ts` is the interface, `s3/` and `directory-bucket.ts`
- * implement it on the ports of env, and `testing/` has a model and a simulated server.
+ * Object storage for backups and files. `bucket.ts` is the interface. `s3/` and
+ * `directory-bucket.ts` implement it. `testing/` has an in-memory bucket and a simulated S3 server.
  */
 export { type BucketAddress, formatBucketAddress, parseBucketAddress } from './address'
 export * from './bucket'

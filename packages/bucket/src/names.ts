@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { OBJECT_BYTES_MAX } from './bucket'
 
 /**
- * Names may come from a manifest, so none may lead out of the bucket's prefix or directory.
+ * Rejects a name that could escape the bucket's prefix or directory. Names may come from manifests.
  * @throws CassioError CASSIO_INVALID
  */
 export function checkName(name: string): void {
@@ -21,7 +21,7 @@ export function checkObject(name: string, bytes: Buffer): void {
   throw new CassioError('CASSIO_VALUE_TOO_LARGE', message)
 }
 
-/** Whether a listed name can be ours. People and programs add others, such as `.DS_Store`. */
+/** Whether a listed name can be one of our objects, and not a stray file such as `.DS_Store`. */
 export function isOwnName(name: string): boolean {
   return name !== '' && !/(^|\/)[./]|[\\\0]/.test(name)
 }

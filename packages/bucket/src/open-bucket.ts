@@ -7,7 +7,7 @@ import { S3Bucket } from './s3/s3-bucket'
 import type { Variables } from './s3/settings'
 
 export interface OpenBucketOptions {
-  /** The environment variables. Those of AWS name the server, the region and the credentials. */
+  /** The environment variables. The `AWS_*` variables give the server, region and credentials. */
   readonly variables?: Variables | undefined
 }
 

@@ -1,4 +1,4 @@
-/** The command as a function: `main(args, io)`, with the caller's own streams. */
+/** The `cassio` command as a function: `main(args, io)`, with the caller's own streams. */
 
 export { main, runProcess } from './main'
 export { ExitCode } from './process/exit-codes'

@@ -1,10 +1,7 @@
 import { join } from 'node:path'
 import { readBuiltIn } from '@cassiopeia/env'
 
-/**
- * The directory of this package. The code may run from `src`, `dist` or `bundle`, which are all
- * directly in it.
- */
+/** This package's directory: the parent of `src`, `dist` or `bundle`, wherever the code runs. */
 export const PACKAGE_DIRECTORY = join(__dirname, '..')
 
 /** The version in package.json, which is part of the bundle. */

@@ -8,20 +8,20 @@ import { findVerb } from './verbs'
 
 /**
  * The `cassio` command. Its parts:
- * - `program/`: the commands and their flags
- * - `commands/`: runs the commands
- * - `commands/hosts/`: services, hosts and the agent, with `packages/agent`
- * - `settings/`: reads a node's settings file
- * - `verbs/`: the requests to a cluster, such as `get`
- * - `verbs/transfer/`: import, export and files, with `packages/transfer`
- * - `access/`: the verbs about users, tokens and TLS
- * - `shell/`: the interactive shell, and scripts
- * - `local-cluster/`: the processes of a cluster on one machine
- * - `scaler/`: the number of pods and members in Kubernetes
- * - `output/`: formats output
- * - `process/`: standard streams, signals and exit codes
+ * - `program/` defines the commands and their flags.
+ * - `commands/` runs the commands.
+ * - `commands/hosts/` handles services, hosts and the agent, with `packages/agent`.
+ * - `settings/` reads a node's settings file.
+ * - `verbs/` has the *verbs*: commands that send requests to a cluster, such as `get`.
+ * - `verbs/transfer/` handles import, export and files, with `packages/transfer`.
+ * - `access/` has the verbs for users, tokens and TLS.
+ * - `shell/` runs verbs interactively, or from scripts.
+ * - `local-cluster/` runs the processes of a cluster on one machine.
+ * - `scaler/` adjusts the number of pods and members in Kubernetes.
+ * - `output/` formats output.
+ * - `process/` handles standard streams, signals and exit codes.
  *
- * `node-main` is the same for `cassio node` alone.
+ * `node-main` is a separate entry point for `cassio node` alone.
  *
  * @param given Arguments without the names of Node.js and the script.
  * @returns the exit code, see `ExitCode`.

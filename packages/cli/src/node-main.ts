@@ -19,7 +19,7 @@ export function runProcess(): Promise<void> {
   return runThisProcess(COMMAND_LINE)
 }
 
-/** The bundles of the other commands get the server from this one, so that it is installed once. */
+/** The other commands' bundles load the server from this bundle, so it is shipped only once. */
 export function loadServer(): typeof import('@cassiopeia/server') {
   return require('@cassiopeia/server')
 }

@@ -41,8 +41,8 @@ export interface ValueOptions extends Omit<ReadOptions, 'consistency'> {
 }
 
 /**
- * Options of `del` and `delMany`. A write with a condition or a `fence` is an atomic operation:
- * a majority of the home decides on it at any `consistency`, and it cannot have a `timestamp`.
+ * Options of `del` and `delMany`. A write with a condition or a `fence` is an atomic operation: it
+ * needs a quorum of the key's replicas at any `consistency`, and cannot have a `timestamp`.
  */
 export interface DeleteOptions extends ReadOptions {
   /**
@@ -101,8 +101,8 @@ export interface ScanOptions extends ValueOptions {
   /** Whether keys come as text or as Buffers. Default 'utf8'. */
   readonly keyEncoding?: 'utf8' | 'buffer' | undefined
   /**
-   * Continue after this key: the last one of an earlier scan in the same order, or any other.
-   * `connect` must have succeeded. Default: start at the beginning.
+   * Continue after this key, usually the last key of an earlier scan in the same order. `connect`
+   * must have succeeded. Default: start at the beginning.
    */
   readonly after?: string | Uint8Array | undefined
 }
@@ -129,8 +129,8 @@ export interface RepairOptions extends CallOptions {
   /** Repair only these partitions. Default: all. */
   readonly partitions?: readonly number[] | undefined
   /**
-   * Read all data again, also that on which the replicas have agreed before. Only this finds data
-   * that a replica has lost unnoticed. Default false.
+   * Also reread data that earlier repairs found equal on all replicas. Only this finds data that a
+   * replica has lost unnoticed. Default false.
    */
   readonly full?: boolean | undefined
   /**
@@ -142,7 +142,7 @@ export interface RepairOptions extends CallOptions {
 /** A TTL of this length, added to the reading of any clock, still fits in a cell's expiry. */
 const TTL_MS_MAX = (EXPIRY_MS_MAX + 1) / 2
 const PAGE_SIZE_MAX = 10_000
-/** A small first page arrives soon; larger ones cost less for each entry. */
+/** A small first page arrives soon; larger pages cost less per entry. */
 const PAGE_SIZES_DEFAULT = Object.freeze({ first: 1_000, later: 5_000 })
 
 const CALL_NAMES = ['timeoutMs', 'signal'] as const
@@ -201,7 +201,7 @@ export function signalOf({ signal }: CallOptions): AbortSignal | undefined {
   throw new TypeError('signal must be an AbortSignal')
 }
 
-/** Stands for the level of a request's keyspace until the request is sent. It has no name. */
+/** Placeholder level, replaced by the keyspace's level before sending. No real level has code 0. */
 export const KEYSPACE_LEVEL = 0
 
 /** @throws TypeError unless `name` is text, and not empty. */
@@ -209,7 +209,7 @@ export function checkKeyspaceName(name: string): void {
   if (typeof name !== 'string' || name === '') throw new TypeError('a keyspace needs a name')
 }
 
-/** @throws RangeError for an unknown level; it names the levels. */
+/** @throws RangeError for an unknown level. The message lists the valid levels. */
 export function levelOf(
   options: { readonly consistency?: string | undefined },
   fallback: number,
@@ -223,8 +223,8 @@ export function levelOf(
 }
 
 /**
- * @param isInKeyspace Only there does Infinity differ from no time to live, so only there is it
- *   returned. Nodes of earlier releases would refuse it.
+ * @param isInKeyspace Infinity overrides a keyspace's default TTL, so it is returned only in a
+ * keyspace. Elsewhere it becomes undefined, because nodes of earlier releases refuse it.
  * @throws RangeError outside 1 to `TTL_MS_MAX`, except for Infinity.
  */
 export function ttlOf(options: WriteOptions, isInKeyspace: boolean): number | undefined {
@@ -328,8 +328,8 @@ export function isSerialRead({ consistency }: ValueOptions): boolean {
 }
 
 /**
- * Warns once of each unknown option of `increment`, `update` and `outcome`. These calls have always
- * ignored such options, so an error would break existing programs.
+ * Warns once about each unknown option of `increment`, `update` and `outcome`. These calls have
+ * always ignored such options, so an error would break existing programs.
  */
 export class UnknownOptionWarnings {
   private readonly warned = new Set<string>()

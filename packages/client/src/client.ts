@@ -107,15 +107,15 @@ type CallsOnKeys = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDis
 /** One `getMany`, `setMany` or `delMany` has at most this many calls in flight. */
 const BATCH_WINDOW = 128
 const NO_OPTIONS = Object.freeze({})
-/** A client remembers this many results of `keyspace`, so that their updates share queues. */
+/** `keyspace()` caches this many clients, so that updates in a keyspace share their queues. */
 const KEYSPACE_CLIENTS_MAX = 256
 
-/** Given instead of options, it makes a client for another keyspace on the same connections. */
+/** A constructor argument: makes a client for another keyspace on `origin`'s connections. */
 class Sibling {
   constructor(
     readonly origin: CassioClient,
     readonly keyspace: string,
-    /** If given, its calls fail once the name has another id. */
+    /** If given, calls fail once the keyspace with this name has a different id. */
     readonly id?: number,
   ) {}
 }
@@ -144,7 +144,7 @@ export class CassioClient {
   private readonly atomic: AtomicCalls
   private readonly transactions: TransactionCalls
   private readonly leaseCalls: ClientLeases
-  /** The locks and the like that it holds, in all keyspaces. */
+  /** The locks, semaphores and leaderships that this client holds, in all keyspaces. */
   private readonly held: Set<LineMembership>
   private readonly keyspaceClients = new BoundedMap<KeyspaceClient>({
     entriesMax: KEYSPACE_CLIENTS_MAX,
@@ -956,7 +956,6 @@ export class CassioClient {
     return deleteKeys(keysOf(prefix), this.windowSize, del, onProgress)
   }
 
-  /** How many calls one batch may have in flight. */
   private get windowSize(): number {
     return Math.min(BATCH_WINDOW, Math.ceil(this.settings.inFlightMax / 2))
   }
@@ -967,7 +966,7 @@ export class CassioClient {
   }
 
   private async runAll<I, T>(items: Iterable<I>, call: (item: I) => Promise<T>): Promise<T[]> {
-    // Iterating over one key would take its characters or bytes for keys.
+    // A single key is iterable too: each character or byte would be treated as a key.
     if (typeof items === 'string' || items instanceof Uint8Array) {
       throw new TypeError('expected a list, not one key')
     }

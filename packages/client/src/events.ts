@@ -48,8 +48,8 @@ const NAMES: ReadonlySet<string> = new Set<keyof ClientEvents>([
 ])
 
 /**
- * The listeners of each event. They are called after the event has been dealt with, so nothing that
- * they do or throw affects the client.
+ * The listeners of each event. Listeners are called after the client has handled the event, so
+ * nothing that they do or throw affects the client.
  */
 export class Listeners {
   private readonly byName = new Map<string, Set<(event: never) => unknown>>()
@@ -91,7 +91,7 @@ function checkName(name: string): void {
   throw new TypeError(`there is no event ${String(name)}; events: ${[...NAMES].join(', ')}`)
 }
 
-/** Calls a function of the program, and ignores what it throws or rejects with. */
+/** Calls an application's callback, and ignores any exception or rejection. */
 export function notify<Event>(
   listener: ((event: Event) => unknown) | undefined,
   event: Event,

@@ -2,7 +2,7 @@ import { CassioError, ERROR_CODES, formatDuration } from '@cassiopeia/protocol'
 import type { ConnectionPool } from './connection/connection-pool'
 import type { Operation } from './dispatch/operation'
 
-/** Errors that the client itself ends calls with. Pure. */
+/** Builds the errors that originate in the client rather than in a node. Pure. */
 
 export function overloadedError(message: string): CassioError {
   return new CassioError('CASSIO_OVERLOADED', message)
@@ -17,8 +17,8 @@ export function heldBackError(operation: Operation): CassioError {
 }
 
 /**
- * Makes an error without a stack trace, which costs several times as much as a call. The trace of
- * an error that is made in a timer or for a socket shows nothing of the caller anyway.
+ * Makes an error without a stack trace. Capturing a trace costs several times as much as a client
+ * call, and a trace from a timer or socket callback would not show the caller anyway.
  */
 export function withoutStack(make: () => CassioError): CassioError {
   const { stackTraceLimit } = Error
@@ -36,7 +36,7 @@ export function abortedError(applied: 'none' | 'unknown', signal: AbortSignal): 
   return new CassioError('CASSIO_ABORTED', message, { applied }, { cause: signal.reason })
 }
 
-/** The error of a call whose time is up. */
+/** The error of a call that has reached its deadline. */
 export function expiredError(
   operation: Operation,
   pool: Pick<ConnectionPool, 'causes' | 'ready' | 'near' | 'locality' | 'login'>,
@@ -47,8 +47,8 @@ export function expiredError(
   const time = formatDuration(operation.timeoutMs)
   const { lateError } = login
   if (lateError !== undefined) return operation.failureFrom(lateError)
-  // A call that misses replicas is repeated until its time is up, so the deadline may cut its last
-  // attempt short. The refusal is still the cause, unless that attempt may have written something.
+  // A call that finds too few replicas is retried until its deadline, which may cut the last
+  // attempt short. Report the refusal, unless that attempt may have written something.
   if (operation.isShortOfReplicas && !operation.hasFullAttempt && operation.outcome === 'none') {
     return operation.failureFrom(refusal!)
   }
@@ -94,7 +94,7 @@ export function expiredError(
   return operation.failure('CASSIO_TIMEOUT', `no answer to ${verb} within ${time}`)
 }
 
-/** Why no node can be asked; undefined when it helps to wait for one. */
+/** The error of a call that no node can take, or undefined if the call should wait for a node. */
 export function unroutableError(
   operation: Operation,
   pool: Pick<ConnectionPool, 'login' | 'ready' | 'near' | 'causes'>,
@@ -110,21 +110,18 @@ export function unroutableError(
     const { lossError } = target
     return lossError && operation.failureFrom(lossError)
   }
-  // The operation does not keep these causes: it may go on, and the nodes may connect meanwhile.
+  // `causes` go into this error only: the operation may continue, and the nodes may yet connect.
   if (refusal !== undefined) return operation.failureFrom(refusal, refusal.message, causes)
-  // A connection that is closing still counts as ready in `ready`, but a new one will follow.
+  // `ready` still lists connections that are closing. New connections will replace them, so wait.
   if (!ready.some(({ isReady }) => isReady)) return undefined
   const message = 'the send buffers of all nodes are full (sendBufferBytesMax)'
   return operation.failure('CASSIO_OVERLOADED', message)
 }
 
-/** How the messages of earlier releases begin when a call or a flag of a cell is unknown. */
+/** How error messages of older nodes begin when they do not know a call or a cell flag. */
 const UNSUPPORTED_MESSAGES = ['there is no method', 'unknown cell flags']
 
-/**
- * Replaces the error of an older node that does not know a call or option by one that says to
- * upgrade it.
- */
+/** If an older node does not know the call or option `name`, returns an error that says so. */
 export function explainUnsupported(error: unknown, name: string): unknown {
   const isUnknown =
     error instanceof CassioError &&

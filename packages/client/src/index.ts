@@ -3,30 +3,26 @@
  *
  * A call goes through these parts:
  *
- * - `client` is the API. `options`, `call-options` and `conditions` check the arguments; `keys`,
- *   `values` and `stored-value` encode keys and values; `answers` decodes the answers.
- * - `session` connects to the cluster, and closes the connections. `events` reports which nodes
- *   come and go.
- * - `dispatcher` sends the call to a node, and again if necessary. `routing-policy`,
- *   `retry-policy`, `wake-policy` and `byte-window` contain its rules. `operation` is the state of
- *   a call in flight, `alarm` wakes it, and `failures` has the errors that end it.
- * - `connection-pool` keeps one `node-connection` to each member. `map-refresher` fetches the
- *   cluster map; `cluster-view` and `route-table` find a key's replicas in it.
+ * - `client` is the API. `options` and `call-options` check the arguments.
+ * - `keys/` encodes keys and values, and has scans and batches.
+ * - `dispatch/` chooses a node for the call, sends the call, retries it if necessary, and decodes
+ *   the answer. `failures` builds the errors that end a call.
+ * - `connection/` logs in, keeps one connection to each member, and fetches the cluster map.
+ *   `events` tells the application when nodes connect and disconnect.
  *
- * `keyspaces/` puts requests into a keyspace, and `datacenters/` keeps them in a datacenter. Both
- * are loaded only where they are used.
+ * `keyspaces/` binds requests to a keyspace, and `datacenters/` routes them within a datacenter.
+ * Both are loaded only when they are used.
  *
- * These make several requests for one call:
+ * These build on single requests:
  *
- * - `batch` runs many calls, `scan` reads page after page, and `watch` follows changes.
- * - `atomic-calls` are operations that a majority of the replicas decides on. `counters` adds to
- *   numbers, and `change-queue` runs the updates of one key in order.
- * - `transactions/` changes several keys atomically, `coordination/` has locks and the like, and
- *   `files/` stores what is larger than a value.
- * - `mirror/` keeps a copy of a prefix current.
- * - `repair-run` repairs all partitions, and `repair-summary` adds up the results.
+ * - `atomic/` has conditional writes, counters and updates, on which a quorum of replicas decides.
+ * - `transactions/` changes several keys atomically.
+ * - `collections/` has hashes, lists, sets and sorted sets, and `sql/` has tables and queries.
+ * - `coordination/` has locks and semaphores, and `leases/` has keys that end with their program.
+ * - `watch/` follows changes, and `mirror/` keeps a local copy of a prefix current.
+ * - `files/` stores data that is too large for a value.
  *
- * `access` administers users and tokens. `tracing/` gives calls their spans.
+ * `admin/` manages users, keyspaces, members and repairs. `tracing/` creates spans for calls.
  */
 export type {
   Address,

@@ -45,7 +45,7 @@ export class KeyspaceClient extends PrefixedClient {
     await this.caller.findKeyspace(options, true)
   }
 
-  /** Its calls on keys go to the keyspace, as those of an import must. @internal */
+  /** Like `client.control`, with calls on keys in this keyspace, as imports need. @internal */
   get control(): unknown {
     return this.inner.control
   }

@@ -117,7 +117,7 @@ export interface ClientOptions {
   readonly password?: string | CredentialFunction<string> | undefined
   /**
    * A token to log in with, instead of `secret`. It is sent like a password. A function is called
-   * at the start, before its token expires, and when a node refuses that.
+   * at the start, before the token expires, and when a node refuses it.
    */
   readonly token?: string | CredentialFunction<string> | undefined
   /**
@@ -141,7 +141,7 @@ export interface ClientOptions {
   readonly sendBufferMaxBytes?: number | undefined
 }
 
-/** The former names of options, by their present ones. They still work. */
+/** Maps an option's current name to its former name, which still works. */
 const FORMER_NAMES = Object.freeze({
   inFlightMax: 'maxInFlight',
   inFlightBytesMax: 'maxInFlightBytes',
@@ -221,7 +221,7 @@ export interface ClientSettings
   extends Omit<Parsed, 'consistency' | 'readConsistency' | 'writeConsistency'> {
   readonly readLevel: number
   readonly writeLevel: number
-  /** The same two, if the program has chosen them. They then win over a keyspace's level. */
+  /** The two levels if the application set them. They then override a keyspace's level. */
   readonly readLevelGiven: number | undefined
   readonly writeLevelGiven: number | undefined
 }
@@ -229,11 +229,11 @@ export interface ClientSettings
 /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
 export function parseOptions(options: ClientOptions): ClientSettings {
   const { tls } = options
-  // The table knows no functions, and of `tls` only the object.
+  // The option table cannot check functions or a boolean `tls`, so those values bypass it.
   const names = [...functionsIn(options), ...(typeof tls === 'boolean' ? (['tls'] as const) : [])]
   const others = Object.fromEntries(names.map((name) => [name, options[name]]))
   const rest = { ...options, ...Object.fromEntries(names.map((name) => [name, undefined])) }
-  // A value is checked under the name by which it was given, so that an error has that name.
+  // Check each value under the name that the caller used, so that an error shows that name.
   const parsed = withCurrentNames(
     parseOptionTable<ClientOptions, Parsed>(BOTH_NAMES, rest, 'client', (each) => [
       ...nameConflicts(options),
@@ -265,7 +265,7 @@ export function completeAddress(text: string): string {
   return formatAddress(parseAddress(isComplete ? text : `${text}:${DEFAULT_PORT}`))
 }
 
-/** Moves the values that were given under former names to the present ones. */
+/** Copies values that were given under former option names to the current names. */
 function withCurrentNames(parsed: Parsed, given: ClientOptions): Parsed {
   const values = RENAMED.map(([name, former]) => [name, given[former] ?? parsed[name]])
   return { ...parsed, ...Object.fromEntries(values) }

@@ -32,7 +32,7 @@ import type { Watch, WatchOptions } from './watch/watch'
 /** The calls on keys. `CassioClient` has them too, for keys without a prefix. */
 export type KeyCalls = Omit<PrefixedClient, 'lease' | 'leases'>
 
-/** The scan options that are keys, or beginnings of keys. */
+/** The scan options, besides `prefix`, whose values are keys and so need the prefix too. */
 const KEY_OPTIONS = ['after', 'from', 'to'] as const
 
 /**
@@ -279,7 +279,7 @@ export class PrefixedClient {
     return this.client.withPrefix(this.whole(prefix))
   }
 
-  /** Anything that is not a key is passed on unchanged, so that the client refuses it. */
+  /** Adds the prefix. An invalid key is passed on unchanged, so that the client refuses it. */
   private whole(key: Key): Key {
     if (typeof key === 'string') {
       return this.text === undefined ? this.join(encodeBound(key)) : this.text + key
@@ -317,7 +317,7 @@ export class PrefixedClient {
   }
 }
 
-/** A single key instead of a list is passed on unchanged, so that the client refuses it. */
+/** Maps a list lazily. A single key is passed on unchanged, so that the client refuses it. */
 function mapItems<T, U>(items: Iterable<T>, map: (item: T) => U): Iterable<U> {
   if (typeof items === 'string' || items instanceof Uint8Array) return items as Iterable<never>
   return {

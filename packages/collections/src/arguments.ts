@@ -1,9 +1,9 @@
 import { refusal } from '@cassiopeia/protocol'
 
 /**
- * Removes duplicates from `args[0]`, `args[step]`, `args[2 * step]`, … The last one of several
- * equal arguments stays.
- * @returns the indexes of the rest, sorted by the arguments' bytes.
+ * Removes duplicates from `args[0]`, `args[step]`, `args[2 * step]`, … Of several equal arguments,
+ * the last one is kept.
+ * @returns the indexes of the kept arguments, sorted by the arguments' bytes.
  */
 export function distinct(args: readonly Buffer[], step = 1): number[] {
   const indexes: number[] = []
@@ -16,16 +16,13 @@ export function distinct(args: readonly Buffer[], step = 1): number[] {
   })
 }
 
-/** The indexes from `from` to before `to`. */
+/** A range of indexes: `from` is included, `to` is not. */
 export interface Span {
   readonly from: number
   readonly to: number
 }
 
-/**
- * Converts a first and a last index, as Redis commands take them, to a span. Negative ones count
- * from the end.
- */
+/** Converts Redis's inclusive indexes to a span. A negative index counts from the end. */
 export function spanOf(first: number, last: number, count: number): Span {
   const from = Math.max(0, first < 0 ? first + count : first)
   const to = Math.min(count, (last < 0 ? last + count : last) + 1)

@@ -1,4 +1,4 @@
-/** The operations of BITFIELD on numbers of 1 to 64 bits, which may begin at any bit of a text. */
+/** BITFIELD: integers of 1 to 64 bits, at any bit offset in a Redis string (`text`). */
 
 /**
  * What to do with a number that does not fit: drop its highest bits, use the nearest number that
@@ -75,10 +75,7 @@ function write(text: Buffer, bits: number, offset: number, number: bigint): void
   }
 }
 
-/**
- * Returns the first and the last byte that contain the number, and how many bits follow it in the
- * last one.
- */
+/** Returns the field's first and last byte, and how many bits of the last byte follow it. */
 function byteSpan(
   bits: number,
   offset: number,

@@ -1,9 +1,9 @@
 /**
- * Texts as arrays of bits. Bit 0 is the highest bit of the first byte, and all bits after the last
- * byte are 0. Offsets are in bits. Functions have the names of Redis commands.
+ * Redis strings (`text`) as arrays of bits. Bit 0 is the highest bit of the first byte, and all
+ * bits after the last byte are 0. Offsets are in bits. Functions are named after Redis commands.
  */
 
-/** A range of which both ends are included. Negative positions count from the end. */
+/** Both ends of the range are included. Negative positions count from the end. */
 export interface BitRange {
   readonly first: number
   /** Undefined means the end of the text. */
@@ -11,7 +11,7 @@ export interface BitRange {
   readonly unit: 'byte' | 'bit'
 }
 
-/** The bits from `from` to before `to`. */
+/** A range of bits: `from` is included, `to` is not. */
 interface BitSpan {
   readonly from: number
   readonly to: number
@@ -29,7 +29,7 @@ export function getbit(text: Buffer, offset: number): number {
   return ((text[Math.floor(offset / 8)] ?? 0) >> (7 - (offset % 8))) & 1
 }
 
-/** Changes a bit. The text must already contain it. */
+/** Changes a bit in place. `text` must already be long enough to contain the bit. */
 export function setbit(text: Buffer, offset: number, bit: number): void {
   const mask = 1 << (7 - (offset % 8))
   const at = Math.floor(offset / 8)
@@ -62,7 +62,7 @@ export function bitpos(text: Buffer, bit: number, range?: BitRange): number {
     else if (getbit(text, at) === bit) return at
     else at += 1
   }
-  // Zeros follow the text, unless the range has an explicit end.
+  // As in Redis, the text counts as padded with zeros, unless the range has an explicit end.
   return bit === 0 && range?.last === undefined ? to : -1
 }
 
@@ -86,10 +86,7 @@ export function bitop(operation: BitOperation, texts: readonly Buffer[]): Buffer
   return result
 }
 
-/**
- * Counts as Redis does: if the range ends before the text begins, it still contains the first byte
- * or bit.
- */
+/** As in Redis, a range that ends before the text begins still covers the first byte or bit. */
 function spanOf(text: Buffer, range: BitRange | undefined): BitSpan {
   if (range === undefined) return { from: 0, to: text.length * 8 }
   const size = range.unit === 'bit' ? 1 : 8

@@ -47,7 +47,7 @@ function edited(items: Items, edits: readonly Edit[], version: number): Buffer |
   let dataBytes = items.bytes.length - items.dataAt
   let from = 0
   for (const { at, removed, added } of edits) {
-    // `sizeOf` also checks the items that stay. If they are sound, the sum cannot be negative.
+    // `sizeOf` validates the offsets of the items that stay, so `dataBytes` cannot go negative.
     items.sizeOf(from, at)
     from = at + removed
     count += added.length - removed
@@ -99,7 +99,7 @@ class ItemWriter {
     this.writeEnd(this.at - this.dataAt)
   }
 
-  /** Copies the items from `from` to before `to`. */
+  /** Copies the source's items from index `from` up to, but not including, `to`. */
   copy(from: number, to: number): void {
     if (from === to) return
     const { source, width } = this
@@ -117,7 +117,7 @@ class ItemWriter {
     else for (let i = from; i < to; i += 1) this.writeEnd(source.endOf(i) + shift)
   }
 
-  /** Changes of large values spend most of their time here. */
+  /** Copies 4-byte end offsets, adding `shift`. This is the hot loop for large values. */
   private copyEnds(from: number, to: number, shift: number): void {
     const view = viewOf(this.bytes)
     const theirs = viewOf(this.source.bytes)

@@ -135,7 +135,6 @@ export class ConsumerGroup implements Group {
     return indexes.size
   }
 
-  /** Encodes the group as an item of its stream. */
   encode(): Buffer {
     const { name, lastId, consumers, pending } = this
     const namesBytes = consumers.reduce(

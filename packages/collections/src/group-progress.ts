@@ -1,14 +1,11 @@
 import { compareIds, ID_MIN, type StreamId } from './stream-id'
 import type { Group, Stream, StreamHead } from './stream-port'
 
-/**
- * How many entries a consumer group has read and has still to read. As in Redis, this is computed
- * from counters. Pure.
- */
+/** Computes a consumer group's read count and lag from its stream's counters, as Redis does. */
 
 export const UNKNOWN = -1n
 
-/** The counters and ids from which progress is computed. */
+/** The counters and ids of a stream from which a group's progress is computed. */
 export interface StreamFacts extends StreamHead {
   readonly length: bigint
   /** The id of the first entry; the lowest possible id if the stream is empty. */
@@ -21,7 +18,7 @@ export function factsOf(stream: Stream): StreamFacts {
   return { lastId, added, deletedId, groups, length: BigInt(length), firstId }
 }
 
-/** How many entries a group has read after it reads the entry `id`, which is the next one. */
+/** Returns a group's new `entriesRead` once it has read its next entry, `id`. */
 export function readWith(facts: StreamFacts, entriesRead: bigint, id: StreamId): bigint {
   if (entriesRead !== UNKNOWN && !hasGapFrom(facts, id)) return entriesRead + 1n
   return facts.added === 0n ? entriesRead : entriesUpTo(facts, id)
@@ -46,10 +43,7 @@ function hasGapFrom({ length, deletedId, firstId }: StreamFacts, id: StreamId): 
   return compareIds(firstId, deletedId) <= 0 && compareIds(id, deletedId) <= 0
 }
 
-/**
- * How many entries were ever added up to `id`; UNKNOWN if that cannot be told without counting
- * them.
- */
+/** Returns how many entries were ever added up to `id`, or UNKNOWN if the counters cannot tell. */
 function entriesUpTo(facts: StreamFacts, id: StreamId): bigint {
   const { added, length, lastId, firstId, deletedId } = facts
   if (added === 0n) return 0n

@@ -7,8 +7,9 @@ import { pick, pickCounted, type Unit } from './picks'
 import { type ScanPage, type ScanRequest, scanItems } from './scan-items'
 
 /**
- * Hashes. Items are a field's name, then its value, sorted by name. Functions have the names of
- * Redis commands, and take and return fields and values in the same alternating order.
+ * Small hashes. The stored items alternate between field and value, sorted by field. Functions are
+ * named after Redis commands, and take and return fields and values in the same alternating order.
+ * `present` is the key's current value, or undefined if the key does not exist.
  */
 function open(present: Buffer | undefined): Items {
   const hash = new Items(DataType.hash, present)
@@ -94,7 +95,7 @@ export function hincrby(present: Buffer | undefined, field: Buffer, by: bigint):
   return { next: hset(present, [field, Buffer.from(String(reply))]).next, reply }
 }
 
-/** Adds to a field's value. @throws ReplyError if it is no integer, or the sum overflows. */
+/** Returns `value + by`. @throws ReplyError if `value` is not an integer, or on overflow. */
 export function integerSum(value: Buffer | undefined, by: bigint): bigint {
   const sum = by + (value === undefined ? 0n : parseInteger(value, 'hash value is not an integer'))
   if (sum > INTEGER_MAX || sum < -INTEGER_MAX - 1n) {
@@ -104,7 +105,7 @@ export function integerSum(value: Buffer | undefined, by: bigint): bigint {
 }
 
 /**
- * @param by As the client wrote it, because a JavaScript number has fewer digits.
+ * @param by The increment as the client wrote it, because a JavaScript number would lose digits.
  * @returns the new number, as text for the same reason.
  */
 export function hincrbyfloat(
@@ -125,7 +126,7 @@ export function parseIncrement(by: Buffer): LongDouble {
   return increment
 }
 
-/** Adds to a field's value. @throws ReplyError if it is no number, or the sum is not finite. */
+/** Adds to `value`. @throws ReplyError if `value` is not a number or the sum is not finite. */
 export function floatSum(value: Buffer | undefined, increment: LongDouble): Buffer {
   const before = value === undefined ? LongDouble.zero : LongDouble.parse(value)
   if (before === undefined) throw refusal('hash value is not a float')

@@ -1,11 +1,15 @@
 /**
- * Lists, hashes, sets, sorted sets and streams: their stored forms, and the operations of Redis on
- * them. Nodes run these operations, and backups and imports read and write the same forms. Pure.
+ * Lists, hashes, sets, sorted sets and streams: their stored forms, and the Redis commands on them.
+ * Nodes run the commands; backups and imports read and write the same forms. The code does no I/O.
  *
- * - The files of this folder implement small collections, which are stored as one value.
- * - `large/` implements large collections, which have a cell for each element.
+ * A collection has one of two forms. A small collection is a single value: an array of byte
+ * strings, called items. A large collection keeps its elements in cells under hidden keys, and the
+ * value of its own key is a header.
+ *
+ * - The files of this folder implement small collections.
+ * - `large/` implements large collections.
  * - `header/` has the format of a large collection's header, which lists its latest changes.
- * - `any-form/` has the operations that take both forms, and converts between the forms.
+ * - `any-form/` has the operations that accept both forms, and converts between the forms.
  */
 export * from './any-form/encoding'
 export { formOf } from './any-form/forms'

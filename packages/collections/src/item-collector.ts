@@ -15,9 +15,9 @@ import {
 const FIRST_BYTES = 1_024
 
 /**
- * Builds a value from items that come in stored order, when their number and size are unknown. Each
- * is copied as it comes. A list of buffers would take 200 bytes of memory for each, and to copy a
- * few hundred thousand at the end would stop the event loop.
+ * Builds a value from items that arrive in stored order, when their number and size are unknown.
+ * Each item is copied on arrival. Keeping a list of buffers would cost 200 bytes per item, and
+ * copying a few hundred thousand items at the end would block the event loop.
  */
 export class ItemCollector {
   /** The size of the items so far. */

@@ -3,7 +3,7 @@ import { checkCount, spanOf } from './arguments'
 import { type Change, change } from './change'
 import { Items } from './items'
 
-/** Lists. Items are the elements from left to right. Functions have the names of Redis commands. */
+/** Small lists. Items are the elements from left to right. Functions are named as in Redis. */
 const open = (present: Buffer | undefined) => new Items(DataType.list, present)
 
 export type Side = 'left' | 'right'
@@ -124,7 +124,7 @@ export function ltrim(present: Buffer | undefined, first: number, last: number):
   )
 }
 
-/** @returns the new length; 0 if there is no list, -1 if it does not contain the pivot. */
+/** @returns the new length; 0 if there is no list; -1 if the list does not contain `pivot`. */
 export function linsert(
   present: Buffer | undefined,
   where: 'before' | 'after',
@@ -138,7 +138,7 @@ export function linsert(
 }
 
 export interface PositionOptions {
-  /** Which match comes first: 1 is the first one from the left, -1 the first one from the right. */
+  /** The match to start at: 1 is the first match from the left, -1 the first from the right. */
   readonly rank?: number
   /** How many matches to return; 0 for all. */
   readonly count?: number
@@ -167,16 +167,16 @@ export function positionsReply(
   return count === undefined ? (found[0] ?? null) : found
 }
 
-/** A search for equal elements. It skips some matches, and returns at most `limit` of the next. */
+/** A search for an element. It skips `skipped` matches, then returns up to `limit` matches. */
 export interface Search {
   readonly isFromEnd: boolean
   readonly skipped: number
   readonly limit: number
-  /** How many elements it compares at most. */
+  /** The maximum number of elements to compare. */
   readonly lookedAt: number
 }
 
-/** Returns the search of LPOS. */
+/** Converts the options of LPOS to a search. */
 export function searchOf(
   { rank = 1, count = 1, maxLength = 0 }: PositionOptions,
   length: number,
@@ -185,7 +185,7 @@ export function searchOf(
   return { isFromEnd: rank < 0, skipped: Math.abs(rank) - 1, limit: count || length, lookedAt }
 }
 
-/** Returns the search of LREM. */
+/** Converts the count of LREM to a search. */
 export function removalSearch(count: number, length: number): Search {
   return searchOf({ rank: count < 0 ? -1 : 1, count: Math.abs(count) }, length)
 }

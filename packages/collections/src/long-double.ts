@@ -15,8 +15,8 @@ const HEXADECIMAL = /^([+-]?)0x([\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)(?:p([+-]?\d+
 const INFINITE = /^[+-]?inf(?:inity)?$/i
 
 /**
- * C's `long double`, which Redis uses to add fractions. With it, sums have the same digits as in
- * Redis. Immutable.
+ * Emulates C's `long double`, which Redis uses for floating-point increments, so that sums have the
+ * same digits as in Redis. Immutable.
  *
  * @see Redis, `string2ld` and `ld2string`
  */
@@ -24,8 +24,8 @@ export class LongDouble {
   static readonly zero = new LongDouble(0n, 0)
 
   /**
-   * The number is `mantissa` · 2^`exponent`. If there is no exponent, it is infinite, with the
-   * mantissa's sign.
+   * The number is `mantissa` · 2^`exponent`. If `exponent` is undefined, the number is infinite,
+   * with the mantissa's sign.
    */
   constructor(
     private readonly mantissa: bigint,
@@ -46,8 +46,8 @@ export class LongDouble {
     const size = BigInt(`${decimal === null ? '0x' : ''}${whole}${fraction}` || '0')
     if (size === 0n) return LongDouble.zero
     const shift = Number(power) - fraction.length * (decimal === null ? 4 : 1)
-    // Such a number is out of range whatever its digits are. Computing the powers below would take
-    // too long.
+    // With such an exponent the number is out of range whatever its digits are, and computing the
+    // power below would take too long.
     if (Math.abs(shift) > 8 * TEXT_BYTES_MAX) return undefined
     const factor = (decimal === null ? 2n : 10n) ** BigInt(Math.abs(shift))
     const signed = sign === '-' ? -size : size
@@ -87,7 +87,7 @@ export class LongDouble {
   }
 }
 
-/** Rounds a fraction to the nearest number. The denominator must be positive. */
+/** Rounds a fraction to the nearest `LongDouble`. The denominator must be positive. */
 function rounded(numerator: bigint, denominator: bigint): LongDouble {
   if (numerator === 0n) return LongDouble.zero
   const size = numerator < 0n ? -numerator : numerator
@@ -101,8 +101,8 @@ function rounded(numerator: bigint, denominator: bigint): LongDouble {
 }
 
 /**
- * Shifts to the left only. For a shift to the right, the other side of the fraction is shifted, so
- * no bits are lost.
+ * Shifts left; does nothing if `bits` is negative. Instead of shifting right, which would lose
+ * bits, the caller shifts the other side of the fraction left.
  */
 function shifted(value: bigint, bits: number): bigint {
   return bits > 0 ? value << BigInt(bits) : value

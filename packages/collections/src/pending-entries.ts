@@ -2,9 +2,7 @@ import { compareRanges } from '@cassiopeia/protocol'
 import { fault } from './items'
 import { ID_BYTES, ID_MAX, idBytes, readIdAt, type StreamId, writeId } from './stream-id'
 
-/**
- * A record contains the entry's id, when and how often it was delivered, and its consumer's number.
- */
+/** A pending entry's record holds its id, delivery time, delivery count and consumer number. */
 const DELIVERED_AT = ID_BYTES
 const TIMES_AT = DELIVERED_AT + 8
 const OWNER_AT = TIMES_AT + 8
@@ -63,11 +61,11 @@ export interface PendingQuery {
   readonly to?: StreamId
   readonly count: number
   readonly owner?: number | undefined
-  /** Leaves out entries that were delivered later. */
+  /** Leaves out entries that were delivered after this time. */
   readonly deliveredMsMax?: number | undefined
 }
 
-/** Collects the answer to a query from the records that follow its `from`. */
+/** Collects the matches of a query. The caller offers records in id order, from `query.from`. */
 export class PendingSelection {
   readonly found: Pending[] = []
   private readonly to: Buffer | undefined
@@ -76,7 +74,7 @@ export class PendingSelection {
     this.to = query.to === undefined || query.to === ID_MAX ? undefined : idBytes(query.to)
   }
 
-  /** @returns whether a later record may be wanted. */
+  /** Keeps the record at offset `at` if it matches. Returns false once the search is over. */
   offer(records: Buffer, at: number): boolean {
     const { found, to } = this
     const { count, owner, deliveredMsMax } = this.query
@@ -96,7 +94,7 @@ export class PendingEntries {
   count: number
 
   /**
-   * @param records Is not changed.
+   * @param records Is copied before the first change, unless `isOwn` is set.
    * @throws RangeError if the last record is incomplete.
    */
   constructor(
@@ -159,10 +157,7 @@ export class PendingEntries {
     writePending(records, at, pending)
   }
 
-  /**
-   * Gives each record to the consumer whose number `owner` returns. Removes the record if that is
-   * undefined.
-   */
+  /** Sets each record's consumer to `owner(index)`, or removes the record if that is undefined. */
   reassign(owner: (index: number) => number | undefined): void {
     this.own(0)
     const { records } = this
@@ -200,9 +195,8 @@ export class PendingEntries {
   }
 
   /**
-   * Ensures that `records` may be changed, and has space for `more` records. The buffer from the
-   * constructor is copied. The new one has half as much free space again, so that adding many
-   * records one by one stays cheap.
+   * Ensures that `records` is a private copy with space for `more` records. When records are being
+   * added, the new buffer gets 50% spare space, so that adding many one by one stays cheap.
    */
   private own(more: number): void {
     const needed = (this.count + more) * RECORD_BYTES

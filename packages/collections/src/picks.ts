@@ -3,10 +3,7 @@ import { mix32, ownRefusal } from '@cassiopeia/protocol'
 /** Returns a random number from a uniform distribution, 0 <= n < 1. */
 export type Unit = () => number
 
-/**
- * The limit for counts with repetition. Otherwise a request of a few bytes could demand an endless
- * answer.
- */
+/** Limits a negative count, which allows repeats: a tiny request could ask for a huge reply. */
 export const REPEATED_MAX = 100_000
 
 /** Returns a function that draws a seed at its first call, and returns the same one afterwards. */
@@ -18,7 +15,7 @@ export function seedOnce(unit: Unit): () => number {
   }
 }
 
-/** Returns the same numbers for the same seed: a Weyl sequence, mixed as in SplitMix. */
+/** Returns a deterministic generator: a Weyl sequence from `seed`, mixed as in SplitMix. */
 export function seededUnit(seed: number): Unit {
   let state = seed
   return () => {
@@ -32,8 +29,7 @@ export function pick(limit: number, unit: Unit): number {
 }
 
 /**
- * Picks `count` different integers from 0 to below `limit`, or all if there are fewer. They are
- * sorted.
+ * Picks `count` different integers in [0, limit), or all if there are fewer, and sorts them.
  *
  * @see Bentley and Floyd, "A sample of brilliance", CACM 1987
  */
@@ -48,8 +44,8 @@ export function pickDistinct(limit: number, count: number, unit: Unit): number[]
 }
 
 /**
- * Picks integers as SRANDMEMBER and HRANDFIELD do. A negative count means exactly `-count`, which
- * may repeat.
+ * Picks indexes as SRANDMEMBER and HRANDFIELD do. A negative count asks for exactly `-count`
+ * indexes, which may repeat.
  * @throws ReplyError if `-count` exceeds REPEATED_MAX.
  */
 export function pickCounted(limit: number, count: number, unit: Unit): number[] {

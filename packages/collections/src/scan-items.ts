@@ -73,15 +73,12 @@ export function scanIndexes(
   return { next: end === POSITIONS ? 0 : end, indexes }
 }
 
-/** Returns how many of `count` members a page should have. */
+/** Returns the page size for a collection of `count` members. */
 export function wantedOf(count: number, request: ScanRequest): number {
   return count <= WHOLE_MAX ? count : (request.count ?? COUNT_DEFAULT)
 }
 
-/**
- * FNV-1a, followed by the finaliser of MurmurHash3. Without it, the positions of short members
- * would be close together.
- */
+/** FNV-1a, then MurmurHash3's finaliser, without which short members would hash close together. */
 export function positionOf(bytes: Uint8Array): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < bytes.length; i += 1) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)

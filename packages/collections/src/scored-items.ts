@@ -8,7 +8,7 @@ export interface ScoredMember {
 
 /** Each item begins with the member's score, a float64. */
 const SCORE_BYTES = 8
-/** From this number on, members are searched in one pass, with a table of their names. */
+/** `indexesOf` looks up this many members or more in a single pass, using a map of their names. */
 const TOGETHER_MIN = 16
 
 /** The items of a sorted set, sorted by score, then by member. */
@@ -33,7 +33,7 @@ export class ScoredItems extends Items {
     return this.compare(index, member, SCORE_BYTES)
   }
 
-  /** @returns the members from `from` to before `to`, with their scores. */
+  /** Returns the members with indexes in [from, to), with their scores. */
   scored(from: number, to: number): ScoredMember[] {
     const found: ScoredMember[] = []
     for (let i = from; i < to; i += 1) {
@@ -43,7 +43,7 @@ export class ScoredItems extends Items {
   }
 
   /**
-   * Compares all members, because they are sorted by score.
+   * Searches linearly, because the items are sorted by score and not by member.
    * @returns -1 if there is no such member.
    */
   indexOf(member: Buffer): number {
@@ -73,9 +73,7 @@ export class ScoredItems extends Items {
     return names.map((name) => indexes.get(name)!)
   }
 
-  /**
-   * Returns the first index for which `isBehind` is true. It must be true for all later ones too.
-   */
+  /** Binary search for the first index where `isBehind` holds. It must hold for all later ones. */
   firstWhere(isBehind: (index: number) => boolean): number {
     let low = 0
     let high = this.count

@@ -5,9 +5,7 @@ import { Items } from './items'
 import { pick, pickCounted, pickDistinct, type Unit } from './picks'
 import { type ScanPage, type ScanRequest, scanItems } from './scan-items'
 
-/**
- * Sets. Items are the members, sorted by their bytes. Functions have the names of Redis commands.
- */
+/** Small sets. Items are the members, sorted by their bytes. Functions are named as in Redis. */
 const open = (present: Buffer | undefined) => new Items(DataType.set, present)
 
 /** @returns the number of new members. */

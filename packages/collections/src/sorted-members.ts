@@ -3,46 +3,46 @@ import { type Change, change } from './change'
 import { pickCounted, seededUnit } from './picks'
 import { compareScored, ScoredItems, type ScoredMember, scoredItem } from './scored-items'
 
-/** The new bytes of a small sorted set. A large one changes in place, and returns undefined. */
+/** The new bytes of a small sorted set. Undefined for a large set, which changes in place. */
 export type Next = Change<unknown>['next']
 
 /**
- * The operations that commands need from a sorted set, in either form. A member's index is the
+ * The operations that commands need from a sorted set, small or large. A member's index is the
  * number of members before it.
  */
 export interface SortedMembers {
   readonly count: number
-  /** Returns a new state for each of these members. */
+  /** Looks up the members' scores, and returns a new `MemberState` for each member. */
   statesOf(members: readonly Buffer[]): MemberState[]
   /** @returns -1 if there is no such member. */
   indexOf(member: Buffer): number
   /**
-   * Returns the index of the first member after a score.
-   * @param isEqualBefore Whether members with this score come before it.
+   * Returns the index of the first member whose score is above `score`, or equal to it.
+   * @param isEqualBefore Whether to skip the members whose score equals `score`.
    */
   indexAfterScore(score: number, isEqualBefore: boolean): number
   /** Like `indexAfterScore`, but compares members, as if all scores were equal. */
   indexAfterMember(bound: Buffer, isEqualBefore: boolean): number
-  /** Returns a new array of the members from `from` to before `to`. */
+  /** Returns a new array of the members with indexes in [from, to). */
   scored(from: number, to: number): ScoredMember[]
   /**
    * Picks members as `pickCounted` picks indexes.
-   * @param seed Must be the same in each run of a command, so that it reads the same elements.
+   * @param seed Must stay the same when a command is run again, so that it reads the same elements.
    */
   random(count: number, seed: number): readonly ScoredMember[]
-  /** @param states Of different members. */
+  /** Stores the new scores. @param states At most one state per member. */
   update(states: readonly MemberState[]): Next
   remove(span: Span): Next
 }
 
-/** The state of one member while a command runs. It has no score while it is not in the set. */
+/** A member's score before and during a command. Undefined means that it is not in the set. */
 export interface MemberState {
   readonly member: Buffer
   readonly scoreBefore: number | undefined
   score: number | undefined
 }
 
-/** A small sorted set, none, or one that is open already. */
+/** The bytes of a small sorted set, undefined for a missing key, or an already opened set. */
 export type Present = Buffer | undefined | SortedMembers
 
 /** @throws ReplyError if the value has another type. */

@@ -87,7 +87,7 @@ export function zpopmax(present: Present, count = 1): Change<ScoredMember[]> {
   return { next: set.remove(span), reply }
 }
 
-/** @returns how many members were removed. The next two commands return the same. */
+/** The three ZREMRANGE commands reply with the number of removed members. */
 export function zremrangebyrank(present: Present, first: number, last: number): Change<number> {
   const set = sortedMembersOf(present)
   return remove(set, spanOf(first, last, set.count))
@@ -131,10 +131,6 @@ function lexSpan(set: SortedMembers, range: LexRange): Span {
   return { from, to: Math.max(from, to) }
 }
 
-/**
- * Returns the index of the first member after a bound.
- * @param isEqualBefore Whether a member that equals the bound comes before it.
- */
 function lexIndex(set: SortedMembers, bound: Buffer | '-' | '+', isEqualBefore: boolean): number {
   if (bound === '-') return 0
   if (bound === '+') return set.count

@@ -5,10 +5,7 @@ import { type ScanPage, type ScanRequest, scanIndexes } from './scan-items'
 import { ScoredItems, type ScoredMember } from './scored-items'
 import { type MemberState, type Present, sortedMembersOf } from './sorted-members'
 
-/**
- * Sorted sets in both forms, except for ranges, which are in `sorted-set-ranges`. Functions have
- * the names of Redis commands.
- */
+/** Commands on small and large sorted sets, named as in Redis. Ranges: `sorted-set-ranges.ts`. */
 export interface AddOptions {
   /** Only adds new members. */
   readonly nx?: boolean
@@ -33,7 +30,7 @@ export function zadd(
   checkOptions(options)
   const set = sortedMembersOf(present)
   const found = set.statesOf(entries.map((entry) => entry.member))
-  // If a member is given twice, the second one sees the result of the first.
+  // If a member is given twice, its second entry sees the result of the first.
   const states = new KeyMap<MemberState>()
   let reply = 0
   entries.forEach(({ member, score }, i) => {

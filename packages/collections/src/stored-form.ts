@@ -44,10 +44,10 @@ export function storedStream(lastId: StreamId, entries: readonly StreamEntry[]):
   return storedItems(DataType.stream, [idBytes(lastId), ...entries.map(streamItem)])
 }
 
-/** A consumer group with all that belongs to it. */
+/** A decoded consumer group, with its consumers and pending entries. */
 export interface StoredGroup extends Pick<ConsumerGroup, 'name' | 'lastId' | 'entriesRead'> {
   readonly consumers: Readonly<ConsumerGroup['consumers']>
-  /** Sorted by id. An owner is an index of `consumers`. */
+  /** Sorted by id. Each entry's `owner` is an index into `consumers`. */
   readonly pending: readonly Pending[]
 }
 
@@ -63,7 +63,7 @@ export function storedStreamWithGroups(
   return storedItems(DataType.stream, items, GROUPS_VERSION)
 }
 
-/** Decodes an item of a stream that is a group. @throws RangeError if it is invalid. */
+/** Decodes a consumer group from an item of its stream. @throws RangeError if it is invalid. */
 export function storedGroup(item: Buffer): StoredGroup {
   const { name, lastId, entriesRead, consumers, pending } = ConsumerGroup.read(item)
   const all = Array.from({ length: pending.count }, (_, index) => pending.at(index))

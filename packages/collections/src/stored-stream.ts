@@ -16,12 +16,12 @@ import {
 import type { EntryRange, Stream, StreamEdit, StreamEntry, StreamHead } from './stream-port'
 
 /**
- * A stream consists of its head, then its entries sorted by id, then its consumer groups sorted by
- * name.
+ * A small stream is one value. Its items are the head, then the entries sorted by id, then the
+ * consumer groups sorted by name.
  *
- * If a stream never had a group, its head is only the highest id that it ever had, which ensures
- * that no id is used twice. With groups, the head has more fields, and the value has another
- * version of the format.
+ * If a stream never had a group, its head holds only the highest id that it ever had, so that no id
+ * is used twice. With groups, the head also holds counters (`isCounted`), and the value has the
+ * format version `GROUPS_VERSION`.
  *
  * @see docs/internals/formats/data-types.md
  */
@@ -30,7 +30,7 @@ const DELETED_AT = ADDED_AT + 8
 const HEAD_BYTES = STREAM_GROUPS_AT + 4
 const LENGTH_BYTES = 4
 const EMPTY_HEAD: StreamHead = { lastId: ID_MIN, added: 0n, deletedId: ID_MIN, groups: 0 }
-/** The bytes that each entry adds to the table of a large value. */
+/** An entry takes at most this many bytes in the value's table of item offsets. */
 const TABLE_ENTRY_BYTES = 4
 
 export class StoredStream extends Items implements Stream {
@@ -179,7 +179,7 @@ export class StoredStream extends Items implements Stream {
   }
 }
 
-/** A stream that a command has opened, the bytes of a small one, or nothing. */
+/** An opened stream, the bytes of a small stream, or undefined for a missing key. */
 export type StreamValue = Stream | Buffer | undefined
 
 /** @throws ReplyError if the bytes are another data type. */
@@ -197,8 +197,8 @@ export function headIn(item: Buffer, isCounted: boolean, length: number): Stream
 }
 
 /**
- * Encodes the first item.
- * @param isCounted Whether it has more fields than the last id.
+ * Encodes the head, which is the stream's first item.
+ * @param isCounted Whether to store the counters as well as the last id.
  */
 export function headItem(head: StreamHead, isCounted: boolean): Buffer {
   if (!isCounted) return idBytes(head.lastId)
@@ -210,21 +210,19 @@ export function headItem(head: StreamHead, isCounted: boolean): Buffer {
   return item
 }
 
-/** Encodes an entry as an item. */
 export function streamItem({ id, fields }: StreamEntry): Buffer {
   const item = withFields(ID_BYTES, fields)
   writeId(item, 0, id)
   return item
 }
 
-/** The size of encoded fields. */
 export function fieldsBytes(fields: readonly Buffer[]): number {
   let bytes = 0
   for (const { length } of fields) bytes += LENGTH_BYTES + length
   return bytes
 }
 
-/** Encodes fields, each after its length. The caller fills the first `from` bytes. */
+/** Encodes length-prefixed fields, leaving the first `from` bytes for the caller to fill. */
 export function withFields(from: number, fields: readonly Buffer[]): Buffer {
   const item = Buffer.allocUnsafe(from + fieldsBytes(fields))
   let at = from

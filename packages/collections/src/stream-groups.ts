@@ -25,28 +25,26 @@ export interface DeliveredEntry {
 export interface Claim {
   /** Claims only entries that were delivered at least this long ago. */
   readonly minIdleMs: number
-  /** Whether only ids are returned. Then this does not count as a delivery. */
+  /** JUSTID: the reply has only ids, and the claim does not count as a delivery. */
   readonly isJustId: boolean
   readonly deliveredMs: number
   readonly times?: bigint | undefined
   /** Whether entries that are not pending are claimed too. */
   readonly isForced?: boolean
-  /** The group continues after this entry, unless it is already beyond it. */
+  /** Advances the group's last delivered id to this id, unless the group is already past it. */
   readonly lastId?: StreamId
 }
 
 export interface AutoClaimed {
-  /** The id at which the next call continues; the lowest id if this was the end. */
+  /** The id at which the next call continues; `ID_MIN` if no pending entries are left. */
   readonly next: StreamId
   readonly entries: readonly StreamEntry[]
   readonly deleted: readonly StreamId[]
 }
 
-/** XAUTOCLAIM examines this many pending entries for each one that it may return. */
+/** XAUTOCLAIM examines at most this many pending entries per entry requested. */
 const EXAMINED_PER_ENTRY = 10
-/**
- * If a consumer reads its history and finds nothing, its `seenMs` is updated at most this often.
- */
+/** A consumer that rereads its pending entries and finds none updates `seenMs` only this often. */
 const SEEN_EVERY_MS = 1000
 
 /**
@@ -71,10 +69,7 @@ export function findGroup(present: StreamValue, name: Buffer): StreamGroup | und
   return group && new StreamGroup(stream, group)
 }
 
-/**
- * How long ago an entry was delivered. It is not negative even if another node, whose clock is
- * ahead, delivered it.
- */
+/** Time since delivery. Never negative, even if the delivering node's clock is ahead. */
 export function idleMs({ deliveredMs }: Pick<Pending, 'deliveredMs'>, nowMs: number): number {
   return Math.max(0, Math.floor(nowMs) - deliveredMs)
 }
@@ -99,9 +94,7 @@ export class StreamGroup {
     return { next: this.stream.removeGroup(this.group), reply: 1 }
   }
 
-  /**
-   * Sets the position of the group. The next entry that it delivers is the first one after `from`.
-   */
+  /** Repositions the group, so that it next delivers the first entry after `from`. */
   moveTo(from: StreamId | undefined, entriesRead: bigint): Change<null> {
     const { group, stream } = this
     group.lastId = from ?? stream.head.lastId
@@ -183,10 +176,7 @@ export class StreamGroup {
     return count === 0 ? { next: undefined, reply: 0 } : this.save(count)
   }
 
-  /**
-   * Transfers pending entries to another consumer. Deleted entries are no longer pending
-   * afterwards.
-   */
+  /** Transfers pending entries to `consumer`. Deleted entries are dropped from the pending list. */
   claim(
     consumer: Buffer,
     ids: readonly StreamId[],
@@ -271,7 +261,6 @@ export class StreamGroup {
 
 type Delivery = Omit<Pending, 'owner'>
 
-/** Returns the record of an entry after it was claimed. */
 function deliveryOf(id: StreamId, found: Delivery | undefined, how: Claim): Delivery {
   // Redis counts one earlier delivery for an entry that was not pending.
   const before = found?.times ?? 1n

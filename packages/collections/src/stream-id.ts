@@ -11,13 +11,13 @@ export const ID_PART_MAX = 2n ** 64n - 1n
 export const ID_MIN: StreamId = Object.freeze({ ms: 0n, sequence: 0n })
 export const ID_MAX: StreamId = Object.freeze({ ms: ID_PART_MAX, sequence: ID_PART_MAX })
 
-/** Returns the next id. After the highest id, returns that id again. */
+/** Returns the next higher id, or `ID_MAX` if there is none. */
 export function after({ ms, sequence }: StreamId): StreamId {
   if (sequence < ID_PART_MAX) return { ms, sequence: sequence + 1n }
   return ms < ID_PART_MAX ? { ms: ms + 1n, sequence: 0n } : ID_MAX
 }
 
-/** Returns the previous id. Before the lowest id, returns that id again. */
+/** Returns the next lower id, or `ID_MIN` if there is none. */
 export function before({ ms, sequence }: StreamId): StreamId {
   if (sequence > 0n) return { ms, sequence: sequence - 1n }
   return ms > 0n ? { ms: ms - 1n, sequence: ID_PART_MAX } : ID_MIN

@@ -2,8 +2,8 @@ import type { Pending, PendingQuery } from './pending-entries'
 import type { StreamId } from './stream-id'
 
 /**
- * A stream as commands see it, in either form. Their decisions are in `stream.ts` and
- * `stream-groups.ts`. An object serves one command, which reads first, and changes it once.
+ * A small or large stream, as the commands in `stream.ts` and `stream-groups.ts` see it. An
+ * instance serves one command, which does its reads first and then makes at most one change.
  */
 export interface Stream {
   readonly length: number
@@ -16,15 +16,16 @@ export interface Stream {
   readonly topId: StreamId
 
   /**
-   * Returns the entries of a range, converted. A large stream does that page by page.
-   * @param convert A function that has a name of its own, and depends on nothing else.
+   * Returns the entries of a range, each passed through `convert`. A large stream reads and
+   * converts them page by page.
+   * @param convert Must be pure and have a unique name, because the name identifies the result.
    */
   range<Item>(range: EntryRange, convert: (entry: StreamEntry) => Item): readonly Item[]
   entriesOf(ids: readonly StreamId[]): readonly (StreamEntry | undefined)[]
   countBelow(id: StreamId): number
   /**
    * Returns how many of the oldest entries to remove so that the value stays within `bytesMax`.
-   * @param trimmed How many are removed in any case. It is the result if more would not help.
+   * @param trimmed How many are removed in any case. Returned as is if removing more cannot help.
    */
   countToFit(bytesMax: number, trimmed: number, added?: StreamEntry): number
   edit(edit: StreamEdit): NextStream
@@ -32,14 +33,14 @@ export interface Stream {
   group(name: Buffer): Group | undefined
   /** Returns all groups, sorted by name. */
   groups(): readonly Group[]
-  /** True only if the group exists and has no new entries. It reads nothing, and may not know. */
+  /** True only if the group exists and has no new entries. Reads no cells; false if unsure. */
   isKnownIdle(name: Buffer): boolean
   addGroup(name: Buffer, lastId: StreamId, entriesRead: bigint): NextStream
   saveGroup(group: Group): NextStream
   removeGroup(group: Group): NextStream
 }
 
-/** The next value of a small stream. A large one is changed in place, and returns undefined. */
+/** The new bytes of a small stream. Undefined for a large stream, which changes in place. */
 export type NextStream = Buffer | undefined
 
 export interface StreamEntry {
@@ -56,7 +57,7 @@ export interface EntryRange {
   readonly isReverse?: boolean
 }
 
-/** The conversion for `Stream.range` that converts nothing. */
+/** The identity function, for `Stream.range`. */
 export function sameEntry(entry: StreamEntry): StreamEntry {
   return entry
 }
@@ -77,11 +78,11 @@ export interface StreamHead {
 
 export interface StreamEdit {
   readonly head?: StreamHead
-  /** Default: as before. */
+  /** Whether to store the head's counters. Default: unchanged. */
   readonly isCounted?: boolean
   /** How many of the oldest entries to remove. */
   readonly trimmed?: number
-  /** Existing entries to remove, sorted by id. Not together with `trimmed`. */
+  /** Existing entries to remove, sorted by id. Cannot be combined with `trimmed`. */
   readonly deleted?: readonly StreamEntry[]
   readonly added?: StreamEntry | undefined
 }
@@ -91,7 +92,7 @@ export interface Group {
   readonly name: Buffer
   /** The last entry that was delivered to a consumer. */
   lastId: StreamId
-  /** How many entries, including deleted ones, come up to `lastId`; -1 if unknown. */
+  /** How many entries were ever added up to `lastId`, including deleted ones; -1 if unknown. */
   entriesRead: bigint
   readonly consumerCount: number
   readonly pendingCount: number
@@ -128,7 +129,7 @@ export interface Consumer {
 }
 
 export interface NumberedConsumer extends Consumer {
-  /** Pending entries refer to this. */
+  /** Identifies the consumer in its group. `Pending.owner` refers to this number. */
   readonly number: number
 }
 

@@ -4,20 +4,17 @@ import { type StreamValue, streamIn } from './stored-stream'
 import { after, compareIds, ID_MAX, ID_MIN, ID_PART_MAX, type StreamId } from './stream-id'
 import type { Stream, StreamEntry } from './stream-port'
 
-/** Redis stores entries in groups of this size. A trim with `~` removes only whole groups. */
+/** Redis stores entries in blocks of this many. A trim with `~` removes only whole blocks. */
 export const ROUGH_STEP = 100
 
-/** The entries of streams. Functions have the names of Redis commands. */
+/** Commands on the entries of small and large streams. Functions are named as in Redis. */
 
 export interface Trim {
   /** Keeps this many of the newest entries. */
   readonly maxLength?: number
   /** Keeps the entries from this id on. */
   readonly minId?: StreamId
-  /**
-   * Set for a trim with `~`: removes entries only by the hundred, as Redis does, and at most this
-   * many.
-   */
+  /** Set for a trim with `~`: the most entries to remove. Rounded down to whole blocks. */
   readonly roughMost?: number | undefined
   /** With `~`, also removes entries that would make the stream larger than this many bytes. */
   readonly roughBytesMax?: number
@@ -48,7 +45,7 @@ export function xadd(
   const entry = { id, fields }
   const { maxLength = 1, minId = ID_MIN } = trim
   const trimmed = countToRemove(stream, trim, entry)
-  // The new entry itself may be beyond the trim's limits.
+  // An exact trim may remove the new entry itself.
   const isKept = trim.roughMost !== undefined || (maxLength > 0 && compareIds(id, minId) >= 0)
   const { deletedId, groups } = head
   const next = stream.edit({
@@ -79,7 +76,7 @@ export function xdel(present: StreamValue, ids: readonly StreamId[]): Change<num
 
 export interface Trimmed {
   readonly removed: number
-  /** See `Added`. */
+  /** How many entries were removed only because the stream had reached its size limit. */
   readonly squeezed: number
 }
 
@@ -151,7 +148,7 @@ function countToRemove(stream: Stream, trim: Trim, added?: StreamEntry): number 
   return roughBytesMax === undefined ? count : stream.countToFit(roughBytesMax, count, added)
 }
 
-/** How many of the entries that MAXLEN permits are missing after `removedCount` removals. */
+/** Returns how many fewer entries remain after `removedCount` removals than MAXLEN would keep. */
 function missing(length: number, removedCount: number, { maxLength }: Trim): number {
   return maxLength === undefined
     ? 0

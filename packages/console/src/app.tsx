@@ -77,7 +77,7 @@ export function App() {
   const permits = useMemo(() => permitsOf(latest), [latest])
   const byKeyspace = useMemo(() => permitsByKeyspace(latest), [latest])
   const names = [...byKeyspace.keys()]
-  // A keyspace stays chosen when it is dropped, so that no edit goes to another one by accident.
+  // A dropped keyspace stays chosen, so that no edit goes to another keyspace by accident.
   const keyspace = chosen ?? names[0] ?? DEFAULT_KEYSPACE
   const keyPermits = byKeyspace.get(keyspace) ?? NO_PERMITS
   const views = useMemo(
@@ -268,7 +268,7 @@ function shortcutsFor(
   return [...views, field, ...(mayWrite ? [create] : [])]
 }
 
-/** Charts are painted with the current colours, so they are drawn again when `round` changes. */
+/** `round` counts theme changes. Charts depend on it, to repaint in the new colours. */
 function useTheme(): { readonly round: number; readonly renew: () => void } {
   const [round, setRound] = useState(0)
   const renew = () => setRound((last) => last + 1)
@@ -280,7 +280,7 @@ function useTheme(): { readonly round: number; readonly renew: () => void } {
   return { round, renew }
 }
 
-/** The constellation's five bright stars. */
+/** The logo: the five bright stars of Cassiopeia. */
 function Constellation() {
   return (
     <svg viewBox="0 0 32 20" aria-hidden="true">

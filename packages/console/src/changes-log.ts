@@ -11,15 +11,14 @@ export interface ChangesLog {
   readonly rows: readonly Row[]
   /** Changes since the start, including those that are no longer shown. */
   readonly count: number
-  /** The id of the next row. */
   readonly nextId: number
 }
 
 export const EMPTY_LOG: ChangesLog = { rows: [], count: 0, nextId: 1 }
 
 /**
- * @param reported Changes and gaps in order of arrival. After a lost connection some arrive again,
- *   and are skipped.
+ * @param reported Changes and gaps in order of arrival. A change that arrives again after a lost
+ * connection is skipped.
  */
 export function addToLog(log: ChangesLog, reported: readonly Reported[]): ChangesLog {
   let { count, nextId } = log

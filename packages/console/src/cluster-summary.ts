@@ -55,7 +55,7 @@ export function summarise(status: NodeStatus): Summary {
   return { tone: 'good', title: all, detail: 'Data is moving between them.' }
 }
 
-/** The home decides on QUORUM, and each other datacenter on its own LOCAL_QUORUM. */
+/** Describes what lost nodes mean for QUORUM, and for the majority within each datacenter. */
 function effectOfLoss(
   { problems = [] }: NodeStatus,
   datacenters: readonly DatacenterStatus[],
@@ -77,7 +77,7 @@ export function replicasOf({ scheme, replicationFactor, members }: NodeStatus): 
   return String(Math.min(replicationFactor, Math.max(1, members.length)))
 }
 
-/** Returns what a datacenter can serve without the others, and the class of its mark. Pure. */
+/** Describes what a datacenter can serve alone. `state` is the CSS class of its status mark. */
 export function serviceOf({ partitions }: DatacenterStatus): { state: string; text: string } {
   const { whole, degraded, unavailable } = partitions
   const served = whole + degraded
@@ -91,7 +91,7 @@ export function serviceOf({ partitions }: DatacenterStatus): { state: string; te
   return { state: 'stale', text: `${text}; ${formatCount(degraded)} miss a replica` }
 }
 
-/** The steps that a change still has to take in a datacenter; empty if there are none. Pure. */
+/** Lists the steps that a rebalance has left in a datacenter; empty if there are none. */
 export function stepsIn(name: string, move: MoveProgress | null): string {
   return (move?.steps ?? [])
     .filter(({ datacenter }) => datacenter === name)

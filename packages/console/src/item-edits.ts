@@ -3,8 +3,8 @@ import type { ItemCommand } from './api/items'
 import type { KeyName } from './api/key-name'
 
 /**
- * The items of all five types as rows of a table, and the Redis commands that change them. Each
- * change expects the item as the user has seen it. Pure.
+ * Presents the items of all five collection types as table rows, and builds the Redis commands that
+ * edit them. An edit fails if the item is no longer as the user saw it. Pure.
  */
 
 export type CollectionType = Collection['type']
@@ -23,7 +23,7 @@ export interface Item {
 export interface TypeWords {
   readonly type: string
   readonly item: string
-  /** The headings of `Item.name`, and of its value or fields. */
+  /** The column headings for `Item.name`, and for `Item.value` or `Item.fields`. */
   readonly name: string
   readonly value?: string
 }
@@ -49,7 +49,7 @@ export function itemOf(type: CollectionType, given: unknown, index: number): Ite
   return { name, value: typeof value === 'object' && '$number' in value ? value.$number : value }
 }
 
-/** The API wraps an object whose only field has a name such as `$bytes`. */
+/** The API wraps an object in `$object` if its only field has a name such as `$bytes`. */
 function unwrapped(fields: Readonly<Record<string, Word>>): Readonly<Record<string, Word>> {
   const inner: unknown = fields.$object
   return typeof inner === 'object' && Object.keys(fields).length === 1
@@ -89,8 +89,8 @@ export function commandsToChange(
 }
 
 /**
- * @param list For a list: its length, and a text that no element has. Redis cannot remove by
- *   index, so an element in the middle is replaced by this text, which is then removed.
+ * @param list For a list: its length, and a marker that equals no element. Redis cannot remove by
+ * index, so an element in the middle is replaced by the marker, which is then removed.
  */
 export function commandsToRemove(
   type: CollectionType,

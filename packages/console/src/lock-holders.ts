@@ -1,23 +1,22 @@
 import type { LockLine, LockLineEntry } from '@cassiopeia/protocol'
 import { formatCount, plural } from './format'
 
-/** Divides the line of a lock into its holders and the callers that wait. Pure. */
+/** A lock's queue (its line), divided into the holders and the callers that wait. */
 export interface LockHolders {
-  /** The kind of lock, for people; undefined if the line has no entries. */
+  /** The kind of lock, for display; undefined if the queue is empty. */
   readonly mode: string | undefined
   readonly holders: readonly LockLineEntry[]
   readonly waiting: readonly LockLineEntry[]
 }
 
-/** The line in a few words. */
 export function describeLock(line: LockLine): string {
   const { holders, waiting } = holdersOf(line)
   return `${plural(holders.length, 'holder')}, ${formatCount(waiting.length)} waiting`
 }
 
 /**
- * A line that the API could only send as raw bytes has no entries. A semaphore whose callers all
- * have an SDK up to 0.4.0 looks like a shared lock.
+ * `entries` is absent if the API could only send the lock as raw bytes. A semaphore looks like a
+ * shared lock if all its callers use SDK 0.4.0 or older.
  */
 export function holdersOf({ entries = [], round }: Partial<LockLine>): LockHolders {
   const split = (mode: string | undefined, count: number): LockHolders => {

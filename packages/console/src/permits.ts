@@ -4,8 +4,8 @@ import type { KeyName } from './api/key-name'
 import { DEFAULT_KEYSPACE } from './api/keyspace'
 
 /**
- * What the user may do. The node decides on each request; the page uses this only to leave out
- * what would be refused. Pure.
+ * What the user may do. The node checks each request itself; the page uses this only to hide what
+ * would be refused. `read` and `write` are key prefixes.
  */
 export interface Permits {
   readonly read: readonly KeyName[]
@@ -13,7 +13,7 @@ export interface Permits {
   readonly abilities: readonly Ability[]
 }
 
-/** Behind a load balancer, a node of an earlier release may answer. It names only `rights`. */
+/** Behind a load balancer, a node of an earlier release may answer. It sends only `rights`. */
 export function permitsOf(session: Session | undefined): Permits {
   if (session === undefined) return { read: [], write: [], abilities: [] }
   const mayWrite = session.rights === 'write'
@@ -25,7 +25,7 @@ export function permitsOf(session: Session | undefined): Permits {
   return { read, write, abilities }
 }
 
-/** The permits in each keyspace in which the user may read or change keys, by its name. */
+/** Returns the permits by keyspace name, for the keyspaces where the user may read or write. */
 export function permitsByKeyspace(session: Session | undefined): ReadonlyMap<string, Permits> {
   const { abilities, ...own } = permitsOf(session)
   const all = [{ name: DEFAULT_KEYSPACE, ...own }, ...(session?.keyspaces ?? [])]

@@ -36,7 +36,7 @@ export function isHealthy({ status }: Instance): boolean {
   return status === 'passing' || status === 'warning'
 }
 
-/** The instances that contain `text`, those that need attention first. */
+/** Returns the instances that match `text`. Those that are not passing come first. */
 export function selectInstances(all: readonly Instance[], text: string): Instance[] {
   const wanted = text.trim().toLowerCase()
   const rank = ({ status }: Instance) => Number(status === 'passing')

@@ -1,9 +1,7 @@
 import type { PlainConnections, TlsStatus } from '@cassiopeia/protocol'
 import { formatCount, formatSpan } from './format'
 
-/** Describes the TLS of a member. Pure. */
-
-/** A node renews its own certificate earlier than this, so only files get the warning. */
+/** Warns this long before expiry. A certificate that a node made itself is renewed earlier. */
 const SOON_MS = 14 * 86_400_000
 const CALLERS: Readonly<Record<keyof PlainConnections, string>> = {
   peers: 'from nodes',

@@ -2,7 +2,7 @@ import { formatTime } from './format'
 import { CERTIFICATE_PROBLEMS, type CertificateInfo } from './ports/tls'
 
 /**
- * Why a chain is not valid at this time, as a value of `PeerCertificate.problem`.
+ * Returns why a chain is not valid at `nowMs`, as a value of `PeerCertificate.problem`.
  * @param chain A certificate, followed by its CAs.
  */
 export function datesProblem(chain: readonly CertificateInfo[], nowMs: number): string | undefined {

@@ -1,7 +1,7 @@
 /**
  * Calls `work` for each item, for at most `limit` items at a time. Once a call has failed or
- * `shouldStop` returns true, it starts no more.
- * @returns what the calls have thrown, in this order, as soon as none is running any more.
+ * `shouldStop` returns true, no more calls are started.
+ * @returns the errors that the calls threw, in order of occurrence, once all calls have ended.
  */
 export async function forEachLimited<Item>(
   items: Iterator<Item, unknown> | AsyncIterator<Item, unknown>,
@@ -31,8 +31,8 @@ export async function forEachLimited<Item>(
 }
 
 /**
- * Limits how many calls run at the same time. Further calls wait in the order of their arrival; the
- * callers bound that queue.
+ * Limits how many calls run at the same time. Further calls wait in a FIFO queue, whose length the
+ * callers must bound.
  */
 export class ConcurrencyLimit {
   private readonly waiting: (() => void)[] = []
@@ -49,7 +49,7 @@ export class ConcurrencyLimit {
       return await call()
     } finally {
       const next = this.waiting.shift()
-      // The next call takes over this one's slot, so that no later call overtakes it.
+      // Hand the slot directly to the next waiter, so that no new call overtakes it.
       if (next === undefined) this.running -= 1
       else next()
     }

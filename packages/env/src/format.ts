@@ -5,10 +5,7 @@ export function formatAddress({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/**
- * `onDrain` is called when at least this much was buffered and all of it has been passed to the
- * system.
- */
+/** A connection calls `onDrain` when its write buffer has reached this size and then emptied. */
 export const drainHighWaterBytes = 64 * 1024
 
 /** A time in milliseconds since 1970 as '2025-01-31T12:00:00Z', for logs and errors. */

@@ -2,7 +2,6 @@
 export class MinHeap<Item extends object> {
   private heap: Item[] = []
 
-  /** @param isBefore Whether `a` is smaller than `b`. */
   constructor(private readonly isBefore: (a: Item, b: Item) => boolean) {}
 
   get size(): number {

@@ -1,6 +1,6 @@
 import { dirname } from 'node:path'
 
-/** The directory that holds `path`. On Windows, its parts may also be joined with '\'. */
+/** Returns the parent directory of `path`. On Windows, '\' also counts as a separator. */
 export function parentOf(path: string): string {
   return dirname(path)
 }

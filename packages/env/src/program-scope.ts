@@ -1,6 +1,6 @@
-/** Decides whether Node's timers and clocks are virtual now (`sim/hosted-program.ts`). */
+/** Says whether Node's timers and clocks are virtual right now. See `sim/hosted-program.ts`. */
 export const ProgramScope = {
-  /** The world whose event, or a promise job that follows from it, is running now. */
+  /** The simulated world whose event is running now, including the promise jobs that follow. */
   current: undefined as object | undefined,
   /** Whether this process has real nodes or clients. Their callbacks must see the real time. */
   hasRealPorts: false,

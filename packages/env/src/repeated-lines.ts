@@ -12,9 +12,9 @@ interface Kind {
 }
 
 /**
- * Limits warnings that may come by the thousand, such as one for each refused connection. The first
- * of a kind is logged at once. Of those that follow only the last is logged at the end of each
- * interval, with their number.
+ * Rate-limits warnings that may come by the thousand, such as one per refused connection. The first
+ * warning of a kind is logged immediately. Later ones are counted, and at the end of each interval
+ * the last of them is logged with the count.
  */
 export class RepeatedLines {
   private readonly kinds = new Map<string, Kind>()
@@ -24,7 +24,7 @@ export class RepeatedLines {
     private readonly timers: Timers,
   ) {}
 
-  /** @param name The kind of the warning. There must be few kinds. */
+  /** @param name The kind of the warning. Each kind has a timer, so there must be few kinds. */
   warn(event: string, fields: LogFields, name = event): void {
     const kind = this.kinds.get(name)
     if (kind === undefined) {
@@ -36,7 +36,7 @@ export class RepeatedLines {
     }
   }
 
-  /** Logs what was counted. */
+  /** Cancels the timers, and logs the repetitions counted so far. */
   close(): void {
     for (const kind of this.kinds.values()) {
       kind.timer.cancel()

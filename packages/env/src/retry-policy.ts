@@ -1,6 +1,6 @@
 import { backoffMs } from './backoff'
 
-/** The clock and pauses: those of the process, or others in tests. */
+/** The clock and the sleep function of a `RetryPolicy`. Tests replace them. */
 export interface RetryClock {
   nowMs(): number
   pause(ms: number): Promise<void>
@@ -13,7 +13,7 @@ export const processClock: RetryClock = Object.freeze({
 
 const PAUSE_MIN_MS = 50
 const PAUSE_MAX_MS = 2_000
-/** A node that restarts, or a new leader, is available within this time. */
+/** Long enough for a node to restart, or for a new leader to be elected. */
 const LIMIT_MS = 60_000
 
 function usualPauseMs(attempt: number): number {
@@ -35,8 +35,8 @@ export class RetryPolicy {
   }
 
   /**
-   * Repeats an idempotent call until it succeeds. @throws as `afterFailure`.
-   * @param explain Converts each error before it is judged.
+   * Repeats an idempotent call until it succeeds. Throws like `afterFailure`.
+   * @param explain Converts each error before `isTransient` sees it.
    */
   async run<Result>(
     call: () => Promise<Result>,

@@ -1,6 +1,5 @@
 import type { Timers } from './ports/timers'
 
-/** Resolves after `ms` milliseconds. */
 export function sleep(timers: Pick<Timers, 'after'>, ms: number): Promise<void> {
   return new Promise((resolve) => timers.after(ms, resolve))
 }
@@ -63,7 +62,7 @@ export class Sleeper {
     })
   }
 
-  /** Ends the present pause, if there is one. */
+  /** Ends the current sleep, if there is one. */
   wake(): void {
     this.end?.()
   }

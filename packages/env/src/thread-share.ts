@@ -1,12 +1,12 @@
 /** Reads may take this share of the pool. The rest stays free for the commit log. */
 const READ_SHARE = 3 / 4
-/** A read counts as one more for each time this size, which bounds the memory of those running. */
+/** A read costs one slot, plus one per this many bytes. That bounds the running reads' memory. */
 const BYTES_PER_READ = 512 * 1024
-/** A read that ends within this time, including its wait in the pool, delays no write for long. */
+/** A read is quick if it ends within this time, including its wait in the pool's queue. */
 const QUICK_MS = 10
-/** After a read that was not quick, the limit stays at its share for this long. */
+/** After a slow read, the limit is not raised above `READ_SHARE` for this long. */
 const CAUTION_MS = 1_000
-/** Quick reads may be this many, however small the pool is. */
+/** Quick reads may raise the limit up to this many slots, however small the pool is. */
 const QUICK_READS_MAX = 48
 
 interface Waiter {
@@ -18,12 +18,12 @@ interface Waiter {
 
 /**
  * Keeps reads from taking all threads of libuv's pool. The pool has one queue, so the commit log's
- * sync would wait behind every read that came before it. Reads above the limit wait here instead,
- * in the order of their arrival; the callers bound that queue.
+ * sync would wait behind every read that came before it. Reads above a limit wait here instead, in
+ * a FIFO queue whose length the callers must bound.
  *
- * A waiting read begins only in the turn of the event loop after another has ended. With a pool of
- * four, that would slow down reads from a quick disk. So each quick read raises the limit by one,
- * and a slow one resets it. Pure.
+ * A waiting read starts only in the event loop's next turn after another read has ended. With a
+ * pool of four threads, that would throttle a fast disk. Quick reads delay no write for long, so
+ * each quick read raises the limit by one, and a slow read resets it. The class does no I/O.
  */
 export class ThreadShare {
   private running = 0
@@ -32,7 +32,7 @@ export class ThreadShare {
   private share: number | undefined
   private first: Waiter | undefined
   private last: Waiter | undefined
-  /** The oldest waiting read, if urgent work has gone before it. That happens only once. */
+  /** The oldest waiting read, once urgent work has overtaken it. It is not overtaken again. */
   private passed: Waiter | undefined
 
   /** @param poolSize Called once, when a second read arrives while one runs. */
@@ -43,8 +43,8 @@ export class ThreadShare {
   }
 
   /**
-   * Takes a part of the share. Call `leave` with the same cost afterwards.
-   * @param isUrgent Whether it goes before the reads that wait.
+   * Takes `cost` slots. Call `leave` with the same cost afterwards.
+   * @param isUrgent Whether the work goes ahead of the waiting reads.
    * @returns undefined if the work may begin now; otherwise a promise that resolves when it may.
    */
   enter(cost: number, isUrgent = false): Promise<void> | undefined {

@@ -5,14 +5,14 @@ export class TurnQuota {
   private readonly waiting = new Set<() => void>()
   private ranInTurn = 0
 
-  /** @param waitingMax Above this, the oldest job runs although the turn has had its quota. */
+  /** @param waitingMax If more jobs than this wait, the oldest runs even beyond the quota. */
   constructor(
     private readonly timers: Timers,
     private readonly quota: number,
     private readonly waitingMax: number,
   ) {}
 
-  /** @returns undefined if the job has run, and otherwise a function that withdraws it. */
+  /** @returns undefined if the job ran immediately; otherwise a function that cancels it. */
   add(job: () => void): (() => void) | undefined {
     this.waiting.add(job)
     this.run()

@@ -6,7 +6,7 @@ import { decodeFile, encodeFile, encodeUpload, type FileRecord, type UploadRecor
 import { withRetries } from './retries'
 import { droppedRecord, keepForADay, ownedBy } from './uploads'
 
-/** Chunks to be deleted. The upload record that lists them is already written. */
+/** An upload whose chunks are to be deleted. Its record is already marked as dropped. */
 export interface Removal {
   readonly id: Buffer
   readonly record: UploadRecord
@@ -24,17 +24,17 @@ export interface StoredFile {
 export interface Commit extends Omit<FileRecord, 'storedAtMs'> {
   readonly sha256: Buffer
   readonly writer: Buffer
-  /** Default: now. A file that exists keeps its own. */
+  /** Defaults to now. A file that already exists keeps its original time. */
   readonly storedAtMs?: number | undefined
 }
 
 /**
- * Turns an upload into a file. The upload's record changes in the same transaction, so the upload
- * counts once, however often the call is repeated. If the file exists already, the new chunks
- * replace the old ones, which restores any that were lost.
+ * Turns a finished upload into a file. One transaction writes the file's record and marks the
+ * upload as done, so a repeated call adds no second reference. If the file already exists, the new
+ * chunks replace the old ones, which restores any that were lost.
  *
- * @throws CassioError as `FileStore.change`; CASSIO_REFUSED when another writer took over the
- *   upload, or it was removed.
+ * @throws CassioError as `FileStore.change`; CASSIO_REFUSED when another writer has taken over the
+ * upload, or the upload was removed.
  */
 export function commitFile(store: FileStore, given: Commit): Promise<StoredFile> {
   const { sha256, writer, ...content } = given
@@ -64,7 +64,7 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
           throw new CassioError('CASSIO_REFUSED', 'the file was stored, and deleted since')
         }
         const ended = { ...owned, file: sha256, reserved: 0, activeMs: nowMs }
-        // An earlier writer that was cut off may have left the bytes of a partial chunk.
+        // The upload was resumed, so an earlier writer may have left a partial chunk to delete.
         if (owned.turn > 0) remove({ id: upload, record: { ...ended, isDropped: true } })
         else changes.push(...keepForADay(uploadAt, ended, store).changes)
       }
@@ -76,25 +76,23 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
         storedAtMs: old?.storedAtMs ?? content.storedAtMs ?? Math.floor(nowMs),
       }
       changes.push({ key: fileAt, value: encodeFile(record) })
-      // Two files can be made to have the same SHA-1: the key keeps naming the first one.
+      // SHA-1 collisions can be constructed, so an existing alias keeps naming the first file.
       if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
-      // An id may be used again once its record has expired. The old chunks are then the new ones.
+      // An upload id can be reused after its record expires. The old chunks are then the new ones,
+      // and must not be deleted.
       const replaced = old?.upload.equals(upload) ? undefined : removalOf(old, nowMs)
-      // A client that repeats the end of the replaced upload still gets its result.
+      // Keep the result in the replaced upload's record, for a client that retries its commit.
       if (replaced !== undefined) {
         const { id, record: dropped } = replaced
         remove({ id, record: { ...dropped, size: record.size, file: sha256 } })
       }
       return { changes, result: { sha256, record, isNew: old === undefined, removals } }
     })
-  // A file without chunks has no upload record, so a second attempt would count it twice.
+  // A file without chunks has no upload record, so a retry could add a second reference.
   return hasChunks ? withRetries(store, commit) : commit()
 }
 
-/**
- * The chunks of a replaced or deleted file that must still be removed; undefined if it had no
- * chunks.
- */
+/** Returns the removal of a replaced or deleted file's chunks; undefined if it had none. */
 export function removalOf(old: FileRecord | undefined, nowMs: number): Removal | undefined {
   if (old === undefined || old.upload.length === 0) return undefined
   const { upload: id, size, chunkBytes } = old

@@ -1,8 +1,8 @@
 import { CassioError, COPY_KEY_PREFIX, FILE_KEY_PREFIX } from '@cassiopeia/protocol'
 
 /**
- * The keys under which files are stored: `FILE_KEY_PREFIX`, a letter for the kind of record, and an
- * identifier. Pure.
+ * Builds the keys under which files are stored: `FILE_KEY_PREFIX`, a letter for the kind of record,
+ * and an id. Chunks are keyed by the id of the upload that wrote them. Pure.
  *
  * @see docs/internals/formats/files.md
  */
@@ -21,11 +21,9 @@ function numbered(letter: string, upload: Buffer, number: number): Buffer {
 }
 
 const CHUNKS_PREFIX = keyOf('c')
-/** Records of files. */
 export const FILES_PREFIX: Buffer = keyOf('f')
-/** Records of uploads. */
 export const UPLOADS_PREFIX: Buffer = keyOf('u')
-/** Records of copies in a bucket, current and retired ones. */
+/** The prefix of the records that track files' copies in a bucket, current and retired. */
 export const COPIES_PREFIX: Buffer = COPY_KEY_PREFIX
 /** Nodes up to 0.4.0 look for abandoned uploads only while this key exists. */
 export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
@@ -33,7 +31,7 @@ export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 /** The range of all chunks. */
 export const CHUNK_KEYS = Object.freeze({ lower: keyOf('c'), upper: keyOf('d') })
 
-/** Whether a key is that of a chunk or a tail. */
+/** Whether a key holds file content: a chunk, or the partial last chunk of an upload. */
 export function isFileContent(key: Buffer): boolean {
   const { length } = FILE_KEY_PREFIX
   if (key.length <= length || FILE_KEY_PREFIX.compare(key, 0, length) !== 0) return false
@@ -57,27 +55,26 @@ export function chunkKey(upload: Buffer, number: number): Buffer {
   return numbered('c', upload, number)
 }
 
-/** The bytes after an upload's last full chunk, as stored in this turn. */
+/** The key of an upload's tail: its partial last chunk. Each write `turn` has its own key. */
 export function tailKey(upload: Buffer, turn: number): Buffer {
   return numbered('t', upload, turn)
 }
 
-/** One list of chunk hashes. */
+/** The key of one list of chunk hashes, for a file whose record cannot hold them all. */
 export function listKey(upload: Buffer, number: number): Buffer {
   return numbered('l', upload, number)
 }
 
-/** The record of the upload's current copy in a bucket. */
+/** The key of the record that tracks a file's current copy in a bucket. */
 export function copyKey(upload: Buffer): Buffer {
   return Buffer.concat([COPIES_PREFIX, upload])
 }
 
-/** The record of a copy that no file needs any more. */
+/** The key of the record of a bucket copy that no file needs any more. */
 export function retiredKey(upload: Buffer, copy: Buffer): Buffer {
   return Buffer.concat([COPIES_PREFIX, upload, copy])
 }
 
-/** The chunk that a key names. */
 export interface ChunkName {
   readonly upload: Buffer
   readonly number: number

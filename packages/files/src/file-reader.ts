@@ -7,19 +7,19 @@ import { chunksOf } from './layout'
 import type { FileRecord } from './records'
 import { withRetries } from './retries'
 
-/** Chunks that are read ahead. */
+/** How many chunks a reader fetches concurrently. */
 const READ_AHEAD_CHUNKS = 2
-/** A bucket takes tens of milliseconds to begin an answer. */
+/** Files in a bucket are read further ahead, as each request takes tens of milliseconds. */
 const BUCKET_READ_AHEAD_CHUNKS = 8
-/** A chunk never changes, so one replica's copy is enough if its hash is right. */
+/** The order of attempts. Chunks never change, so one replica is enough if the hash matches. */
 const READ_SCOPES: readonly ReadScope[] = ['one', 'most', 'all']
 
-/** The chunk no longer exists. The file may be deleted, too. */
+/** No replica has the chunk. The whole file may have been deleted. */
 class ChunkLost extends Error {}
 
 /**
- * A majority lacks a part, so it was deleted or lost, but a replica that did not answer may still
- * have it. The error has the code and text of the read that asked this replica.
+ * A majority of the replicas lacks a chunk or hash list, but a replica that did not answer may
+ * still have it. The error copies the code and message of the failed read.
  */
 class MajorityLacksPart extends CassioError {
   constructor(failure: CassioError) {
@@ -27,17 +27,17 @@ class MajorityLacksPart extends CassioError {
   }
 }
 
-/** Whether a read has failed because the file needs a new upload, as far as a majority knows. */
+/** Whether a read failed because the file is damaged, so that it must be uploaded again. */
 export function isDamagedFile(error: unknown): boolean {
   if (error instanceof MajorityLacksPart) return true
   return error instanceof CassioError && error.code === 'CASSIO_CORRUPT'
 }
 
-/** Reads the content of files. Each chunk is checked against its hash before it is returned. */
+/** Reads the content of a file. Each chunk is checked against its hash before it is returned. */
 export class FileReader {
   private lists: HashListReader
 
-  /** @param find Finds the file's current record. */
+  /** @param find Looks up the file's record again, after a chunk turns out to be missing. */
   constructor(
     private readonly store: FileStore,
     private record: FileRecord,
@@ -47,8 +47,8 @@ export class FileReader {
   }
 
   /**
-   * The SHA-256 of a chunk; undefined if no replica has its list.
-   * @throws CassioError as `read`. The reader cannot be used again then.
+   * Returns a chunk's SHA-256; undefined if no replica has the hash list that contains it.
+   * @throws CassioError as `read`. The reader cannot be used again after that.
    */
   hashOf(chunk: number): Promise<Buffer | undefined> {
     return this.lists.hashOf(chunk).catch((error) => {
@@ -75,8 +75,8 @@ export class FileReader {
         return
       } catch (error) {
         if (!(error instanceof ChunkLost || error instanceof MajorityLacksPart)) throw error
-        // The same file may have been uploaded again: it has new chunks, and the old ones are
-        // deleted.
+        // The file may have been uploaded again, which replaces its chunks. If so, read the new
+        // ones.
         const found = await this.find()
         if (found === undefined) {
           throw new CassioError('CASSIO_REFUSED', 'the file was deleted while it was read')
@@ -123,8 +123,8 @@ export class FileReader {
   }
 
   /**
-   * Asks one replica, then a majority, then all, until the right bytes are found. Reads of several
-   * replicas also repair those that lack the part.
+   * Reads a chunk or a hash list. Asks one replica, then a majority, then all, until the bytes
+   * match `hash`. A read of several replicas also repairs those that lack the key.
    * @throws ChunkLost; MajorityLacksPart.
    */
   private async readPart(key: Buffer, hash: Buffer): Promise<Buffer> {
@@ -135,8 +135,8 @@ export class FileReader {
       let found: Buffer | undefined
       try {
         const read = () => this.store.read(key, scope)
-        // Only the majority read is retried. If one replica fails, a majority is asked next;
-        // and a read of all fails for as long as any node is down.
+        // Only the majority read is retried. A failed read of one replica is followed by the
+        // majority read anyway, and a read of all fails for as long as any node is down.
         found = await (scope === 'most' ? withRetries(this.store, read) : read())
       } catch (error) {
         failure = error
@@ -145,15 +145,14 @@ export class FileReader {
       if (scope === 'most') isMissing = found === undefined
       if (found === undefined) continue
       if (this.isIntact(found, hash)) {
-        // A replica with a damaged copy takes it for the current version, so a new version is
-        // written.
+        // A damaged copy has the current stamp, so only a newer write can replace it.
         if (isDamaged) await this.store.write(key, found).catch(() => {})
         return found
       }
       isDamaged = true
     }
     if (isDamaged) throw lost('its hash is wrong')
-    // Replicas that did not answer may have it.
+    // Replicas that did not answer may still have the part.
     if (isMissing && failure instanceof CassioError) throw new MajorityLacksPart(failure)
     if (failure !== undefined) throw failure
     throw new ChunkLost('no replica has it')

@@ -1,22 +1,19 @@
-/** One of the keys that are changed together; a null value deletes it. */
+/** One write of a transaction. A null value deletes the key. */
 export interface RecordChange {
   readonly key: Buffer
   readonly value: Buffer | null
   readonly expiresAtMs?: number
 }
 
-/**
- * Decides on new values of keys from their current ones. It may be called several times; only the
- * last result counts.
- */
+/** Computes a transaction's writes from the values read. If it is rerun, the last run counts. */
 export type Decide<Result> = (found: readonly (Buffer | undefined)[]) => {
   readonly changes: readonly RecordChange[]
   readonly result: Result
 }
 
 /**
- * How many replicas are asked: one; a majority, which finds every acknowledged write; or all, which
- * also makes the replicas equal.
+ * How many replicas a read asks. 'most' is a majority, which sees every acknowledged write. 'all'
+ * also repairs any replica that differs.
  */
 export type ReadScope = 'one' | 'most' | 'all'
 
@@ -26,8 +23,8 @@ export interface FoundRecord {
 }
 
 /**
- * The operations on keys that files need. Nodes and clients each implement them. Each call has a
- * deadline of its own, and throws a CassioError.
+ * The key-value operations that files are built on. Nodes and clients each implement them. Each
+ * call has a deadline of its own, and fails with a CassioError.
  */
 export interface FileStore {
   /** The largest value that a key may have. */
@@ -36,14 +33,11 @@ export interface FileStore {
   randomBytes(length: number): Buffer
   pause(ms: number): Promise<void>
   read(key: Buffer, scope: ReadScope): Promise<Buffer | undefined>
-  /**
-   * Resolves when a majority of the replicas has it on disk; the caller may reuse `value` from then
-   * on.
-   */
+  /** Resolves once a majority of replicas has the value on disk. `value` may then be reused. */
   write(key: Buffer, value: Buffer): Promise<void>
   remove(key: Buffer): Promise<void>
   /** Reads `keys` and changes any of them in one atomic, isolated transaction. */
   change<Result>(keys: readonly Buffer[], decide: Decide<Result>): Promise<Result>
-  /** All keys with this prefix, page by page. */
+  /** Yields all records whose keys have this prefix. */
   scan(prefix: Buffer): AsyncIterable<FoundRecord>
 }

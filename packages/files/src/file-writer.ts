@@ -17,13 +17,15 @@ import {
 } from './uploads'
 import { WritePipeline } from './write-pipeline'
 
-/** Chunks that are written concurrently. */
 const CONCURRENT_WRITES = 4
-/** An upload's record reserves this many chunks at a time, and more when half of them are used. */
+/**
+ * An upload's record bounds its chunk numbers, so that cleanup can find every chunk. The bound is
+ * raised by this many at a time, when half of them are used.
+ */
 const RESERVED_CHUNKS = 64
 /**
- * After this time without a write the writer first checks that the upload still exists. Uploads are
- * given up after a day.
+ * A writer that was idle this long checks that its upload still exists before it writes again,
+ * because an idle upload is removed after a day.
  */
 const STALE_MS = DAY_MS / 2
 const NOTHING = Buffer.alloc(0)
@@ -33,18 +35,19 @@ interface Failure {
 }
 
 /**
- * One upload: takes the bytes of a file in order, in portions of any size, and stores them in
- * chunks. Memory is bounded by the chunk that is being filled and those that are being written.
+ * Writes one upload. It takes a file's bytes in order, in pieces of any size, and stores them as
+ * chunks. It holds in memory only the chunk being filled and the chunks being written. When an
+ * upload is suspended, its partial last chunk (the "tail") is stored under a separate key.
  *
- * An upload begins in one of three ways:
+ * A writer is created in one of three ways:
  * - The constructor begins a new upload.
- * - `again` continues one that was cut off, whose bytes are all sent again. Only those that are
- *   missing are stored.
- * - `behind` continues one of which only the rest is sent. The hashes cover the whole file, so
- *   `finish` reads the earlier bytes back.
+ * - `again` resumes an upload whose caller sends the whole file again. Bytes that are already
+ *   stored are only hashed.
+ * - `behind` resumes an upload whose caller sends only the rest. The file's hashes cover all its
+ *   bytes, so `finish` reads the earlier bytes back.
  */
 export class FileWriter {
-  /** Bytes of the file that were received, or stored before. */
+  /** The offset in the file of the next byte that `write` expects. */
   position = 0
   private readonly chunkBytes: number
   private chunk: Buffer | undefined
@@ -56,12 +59,12 @@ export class FileWriter {
   private readonly pipeline = new WritePipeline(CONCURRENT_WRITES)
   private saving: Promise<void> | undefined
   private failure: Failure | undefined
-  /** The record of the upload that is continued; undefined for a new one. */
+  /** The upload's record when this writer resumed it; undefined for a new upload. */
   private known: UploadRecord | undefined
   private reserved = 0
   private saved: Checkpoint = { offset: 0, chain: NOTHING, tail: NOTHING, tailTurn: -1 }
   private savedMs = 0
-  /** The number of this writer's tail. Each writer of an upload has its own. */
+  /** The number of this writer's first tail key. No two writers of an upload share a tail key. */
   private turn = 0
 
   constructor(
@@ -76,7 +79,7 @@ export class FileWriter {
     this.lists = new HashListWriter(store, id, chunkBytes)
   }
 
-  /** @param record The result of `Uploads.take`. */
+  /** Resumes an upload from its first byte. `record` comes from `Uploads.take`. */
   static again(store: FileStore, uploads: Uploads, id: Buffer, record: UploadRecord): FileWriter {
     const { writer, chunkBytes, reserved } = record
     const file = new FileWriter(store, uploads, record, id, writer, chunkBytes)
@@ -88,7 +91,7 @@ export class FileWriter {
     return file
   }
 
-  /** @throws CassioError CASSIO_CORRUPT when the stored bytes are not those that were sent. */
+  /** Resumes after the stored bytes. @throws CassioError CASSIO_CORRUPT if the tail is damaged. */
   static async behind(
     store: FileStore,
     uploads: Uploads,
@@ -112,10 +115,7 @@ export class FileWriter {
     return file
   }
 
-  /**
-   * Writes the upload's record, so that the upload can be continued by its id even if no byte has
-   * arrived.
-   */
+  /** Writes the upload's record, so that the upload can be resumed even before its first byte. */
   async open(): Promise<void> {
     if (this.reserved > 0) return
     const { id, writer, terms, chunkBytes } = this
@@ -159,8 +159,8 @@ export class FileWriter {
   /**
    * Ends the upload, and makes it a file that others can read.
    *
-   * @param wanted The file's SHA-256, if the caller sends the whole file and knows it.
-   * @param storedAtMs When a restored file was first stored. Default: now.
+   * @param wanted The expected SHA-256. It is checked only if this writer was given the whole file.
+   * @param storedAtMs For a restored file, when it was first stored. Default: now.
    * @throws as `write`; the upload can then still be continued.
    */
   async finish(references = 1, wanted?: Buffer, storedAtMs?: number): Promise<StoredFile> {
@@ -207,9 +207,9 @@ export class FileWriter {
     const { id, chunk, filled, position, writer, turn } = this
     try {
       await this.settled()
-      // The earlier tail counts until the record names this one, so it must not be overwritten.
+      // The previous tail is valid until the record names the new one, so write to the other key.
       const tailTurn = this.saved.tailTurn === turn ? turn + 1 : turn
-      // Not stored as a chunk: another writer may meanwhile have stored that chunk in full.
+      // A tail has its own key, because another writer may already have stored the full chunk.
       if (filled > 0) await this.put(tailKey(id, tailTurn), chunk!.subarray(0, filled))
       const checkpoint = { offset: position, ...this.chain.state, tailTurn }
       await this.uploads.mark(id, writer, checkpoint, this.reserved)
@@ -231,8 +231,8 @@ export class FileWriter {
   }
 
   /**
-   * After a failure: waits until no write is in progress, then removes what was written too late.
-   * Another writer may have taken over the upload, and ended it.
+   * Cleans up after a failure. Waits for this writer's writes, then deletes those that may have
+   * landed after another writer took over the upload, or after the upload was removed.
    */
   async leave(): Promise<void> {
     const { store, uploads, id, writer, saved, chunkBytes, position } = this
@@ -255,7 +255,7 @@ export class FileWriter {
   private async endChunk(): Promise<void> {
     const { chunk, filled, chunkBytes } = this
     const number = chunksOf(this.position, chunkBytes) - 1
-    // The earlier writer stored a partial chunk as a tail, not as a chunk.
+    // A partial chunk must still be written: the earlier writer stored it only as a tail.
     const isStored = this.position <= (this.known?.offset ?? 0) && filled === chunkBytes
     if (!isStored) await this.reserve(number)
     await this.lists.add(this.chain.endChunk())
@@ -269,7 +269,7 @@ export class FileWriter {
       await this.put(chunkKey(this.id, number), chunk!.subarray(0, filled))
       this.spare.push(chunk!)
     })
-    // Only the last chunk is partial, and no writer could continue after it.
+    // No checkpoint at a partial chunk: it ends the file, so no writer could resume after it.
     if (filled === chunkBytes && number >= this.reserved - RESERVED_CHUNKS / 2) {
       this.saving ??= this.saveCheckpoint({
         offset: this.position,
@@ -288,11 +288,11 @@ export class FileWriter {
     )
   }
 
-  /** Resolves when the upload's record allows for a chunk with this number. */
+  /** Resolves once the upload's record has reserved this chunk number. */
   private async reserve(number: number): Promise<void> {
     await this.open()
     const isStale = this.store.wallMs() - this.savedMs > STALE_MS
-    // The upload may have been removed. A chunk written now would never be deleted.
+    // Check that the upload still exists: if not, a chunk written now would never be deleted.
     if (isStale) this.saving ??= this.saveCheckpoint(this.saved)
     if (isStale) await this.saving
     while (number >= this.reserved) {
@@ -303,10 +303,7 @@ export class FileWriter {
     this.check()
   }
 
-  /**
-   * Waits for the writes in progress, then records that `checkpoint` is reached, and reserves more
-   * chunks.
-   */
+  /** Waits for the writes in progress, then saves `checkpoint` and reserves more chunks. */
   private async saveCheckpoint(checkpoint: Checkpoint): Promise<void> {
     const reserved = this.reserved + RESERVED_CHUNKS
     try {
@@ -332,10 +329,7 @@ export class FileWriter {
     if (this.failure !== undefined) throw this.failure.error
   }
 
-  /**
-   * Called at the offset where the earlier upload ended: checks that the same bytes have come
-   * again.
-   */
+  /** At the resumed upload's stored offset, checks that the caller has sent the same bytes. */
   private checkSameBytes(): void {
     if (this.known === undefined || this.sum === undefined) return
     if (isSameChain(this.known, this.chain.state)) return
@@ -343,10 +337,7 @@ export class FileWriter {
     throw new CassioError('CASSIO_REFUSED', message, { advice: 'Begin a new upload.' })
   }
 
-  /**
-   * Only the end of the file has passed through this writer, but the hashes need all of it: reads
-   * the stored bytes back.
-   */
+  /** Finishes a `behind` upload by reading its stored bytes back, to hash the whole file. */
   private async finishByReadingBack(references: number): Promise<StoredFile> {
     const { store, uploads, id, chunkBytes } = this
     const size = await this.suspend()

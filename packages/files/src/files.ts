@@ -33,24 +33,28 @@ export interface FoundFile {
   readonly record: FileRecord
 }
 
-/** The result of a search for abandoned uploads. */
+/** The result of `Files.sweep`. */
 export interface SweepResult {
   /** Uploads that can still be continued, or that ended less than a day ago. */
   readonly kept: number
   readonly removed: number
 }
 
-/**
- * A sweep completes the removal or the end of an upload after this time. Until then the client may
- * still be working on it.
- */
+/** How long a sweep leaves an unfinished removal or commit to the client that began it. */
 const REMOVAL_MS = 600_000
-/** One chosen id serves this many stored files, at most one a day. Each costs a put three calls. */
+/** Limits the ids that `resumeOrBegin` tries. Each taken id costs it three store calls. */
 const DERIVED_IDS_MAX = 1_024
 
 /**
- * Files of any size, named by the SHA-256 of their bytes. They are stored in the cluster's keys, so
- * they are replicated, repaired and moved like all data.
+ * Files of any size, named by the SHA-256 of their bytes. They are stored in ordinary keys, so they
+ * are replicated, repaired and moved like all data. A file is a record plus chunks; a small file
+ * fits in its record. An upload has a record too, so that it can be resumed or cleaned up.
+ *
+ * - `file-writer.ts` stores the chunks of an upload, and `commit.ts` turns the upload into a file.
+ * - `uploads.ts` keeps the records of uploads, and removes their chunks.
+ * - `file-reader.ts` reads chunks, and checks them against the hashes of `hash-lists.ts`.
+ * - `file-keys.ts`, `records.ts` and `layout.ts` define the format.
+ * - `bucket/` has the records of files whose content was moved to S3.
  *
  * @see docs/guides/files.md
  */
@@ -62,8 +66,8 @@ export class Files {
   }
 
   /**
-   * The size of the largest file, in bytes.
-   * @throws CassioError CASSIO_CONFIG where values are too small for files.
+   * The maximum size of a file.
+   * @throws CassioError CASSIO_CONFIG if the cluster's limit on values is too small for files.
    */
   get bytesMax(): number {
     return fileBytesMax(chunkBytesFor(this.store.valueBytesMax))
@@ -102,18 +106,21 @@ export class Files {
   }
 
   /**
-   * Continues the upload with an id that the caller has chosen, from its start, or begins it.
+   * Resumes or begins the upload with an id that the caller has chosen. The caller then sends the
+   * whole file.
    *
    * An upload's record expires after a day, but its file keeps the chunks under that id. A new
-   * upload would overwrite them, and delete them if it is abandoned. So it gets the hash of the id
-   * instead, where a repeated call finds it again.
+   * upload with the same id would overwrite those chunks, and delete them if it is abandoned. So if
+   * an id is taken, its hash is tried next. A repeated call derives the same ids, and finds its
+   * upload again.
    *
    * @returns the file's SHA-256 if the upload has already ended.
    */
   async resumeOrBegin(chosen: Buffer, terms: Partial<UploadTerms>): Promise<FileWriter | Buffer> {
     let id = chosen
     for (let count = 0; count < DERIVED_IDS_MAX; count += 1) {
-      // In the other order, the chunks of an upload that begins in between would pass for a file.
+      // Look for chunks before the record. Otherwise the chunks of an upload that begins between
+      // the two reads would be mistaken for a file's.
       const isTaken = await withRetries(this.store, () => this.hasContent(id))
       const resumed = await this.resume(id, 'start')
       if (resumed !== undefined) return resumed
@@ -124,7 +131,10 @@ export class Files {
     throw new CassioError('CASSIO_REFUSED', message, { advice: 'Give each upload its own name.' })
   }
 
-  /** Reads the copy's record first, because uploads must work while the bucket is down. */
+  /**
+   * Whether a file's content is stored under this upload id. Checks the record of a bucket copy
+   * first, because reading a chunk may need the bucket, and uploads must work while it is down.
+   */
   private async hasContent(id: Buffer): Promise<boolean> {
     const { store } = this
     const copy = await store.read(copyKey(id), 'most')
@@ -133,7 +143,7 @@ export class Files {
     return (await store.read(chunkKey(id, 0), 'most')) !== undefined
   }
 
-  /** Does not retry: the caller has sent nothing yet that would be lost. @throws CassioError. */
+  /** Looks up a file. Does not retry, as no transfer is at stake yet. @throws CassioError. */
   async find({ hash, digest }: FileName): Promise<FoundFile | undefined> {
     const { store } = this
     const sha256 = hash === 'sha256' ? digest : await store.read(aliasKey(digest), 'most')
@@ -155,13 +165,13 @@ export class Files {
   /**
    * Removes one reference to a file; each upload adds one. Removing the last deletes the file.
    *
-   * @returns the number of uploads left; undefined if there is no such file.
+   * @returns the number of references left; undefined if there is no such file.
    */
   async remove(name: FileName): Promise<number | undefined> {
     const file = await this.find(name)
     if (file === undefined) return undefined
     try {
-      // If the removal of the chunks is cut off, the sweep of an earlier node must find its record.
+      // If deleting the chunks is cut off, even a node of an old release must sweep them up.
       if (file.record.upload.length > 0) await this.uploads.announceUploads()
       return await this.removeReference(file)
     } catch (error) {
@@ -190,7 +200,7 @@ export class Files {
         return { changes: [{ key: fileAt, value }], result: { left: references } }
       }
       const changes: RecordChange[] = [{ key: fileAt, value: null }]
-      // If two files share a SHA-1, the key may name the other one.
+      // If two files share a SHA-1, the alias may belong to the other file.
       if (alias?.equals(sha256)) changes.push({ key: aliasAt, value: null })
       const gone = removalOf(record, store.wallMs())
       if (gone !== undefined) {
@@ -207,9 +217,9 @@ export class Files {
   }
 
   /**
-   * Deletes a file with one upload from a full disk, where nothing can be written and several keys
-   * cannot be changed together. The file's record is deleted after its chunks, so that an
-   * interrupted deletion can be repeated.
+   * Deletes a file with one reference while the disks are full. Keys can then only be deleted, one
+   * at a time. The file's record is deleted after its chunks, so that an interrupted deletion can
+   * be repeated.
    *
    * @returns false if the file was uploaded again meanwhile.
    */
@@ -225,7 +235,7 @@ export class Files {
       return { changes: isSame ? [{ key: fileAt, value: null }] : [], result: isSame }
     })
     const aliasAt = aliasKey(record.sha1)
-    // A SHA-1 key that names no file does no harm.
+    // A failure is harmless: it leaves a SHA-1 alias that points to no file.
     if (isRemoved) await removeIf(store, aliasAt, sha256).catch(() => {})
     return isRemoved
   }
@@ -238,9 +248,9 @@ export class Files {
   }
 
   /**
-   * Removes uploads that made no progress for a day, and completes those that have all their bytes.
-   * Any node may do this at any time. It scans even if no upload is announced, because SDKs up to
-   * 0.3.0 delete a file without announcing the record of its chunks.
+   * Removes uploads that made no progress for a day, and commits those that have all their bytes.
+   * Any node may do this at any time. It scans even if `HAS_UPLOADS_KEY` is missing, because SDKs
+   * up to 0.3.0 do not write that key when they delete a file.
    *
    * @throws the first failure, after all uploads were handled.
    */
@@ -266,7 +276,7 @@ export class Files {
     return { kept, removed }
   }
 
-  /** @returns whether it was removed. */
+  /** @returns whether the upload was removed. */
   private async sweepOne(id: Buffer, value: Buffer, nowMs: number): Promise<boolean> {
     const record = decodeUpload(value)
     if (!isAbandoned(record, nowMs)) {

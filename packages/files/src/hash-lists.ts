@@ -5,7 +5,10 @@ import { DIRECT_MAX, hashesPerList } from './layout'
 import type { FileRecord } from './records'
 import { withRetries } from './retries'
 
-/** Collects the hashes of a file's chunks. If there are many, they are stored in lists. */
+/**
+ * Collects the hashes of a file's chunks. If there are too many for the file's record, they are
+ * stored in lists under keys of their own, and the record holds the hashes of the lists.
+ */
 export class HashListWriter {
   private pending: Buffer[] = []
   private readonly lists: Buffer[] = []
@@ -42,14 +45,14 @@ export class HashListWriter {
   }
 }
 
-/** Finds the hashes of a file's chunks. Only the last list stays in memory. */
+/** Looks up the hashes of a file's chunks. Only the most recently read list is cached. */
 export class HashListReader {
   private last: { readonly number: number; readonly list: Promise<Buffer> } | undefined
 
   constructor(
     private readonly record: FileRecord,
     private readonly chunks: number,
-    /** Reads a part of the file, and checks it against its hash. */
+    /** Reads a hash list, and checks it against `hash`. */
     private readonly read: (key: Buffer, hash: Buffer) => Promise<Buffer>,
   ) {}
 

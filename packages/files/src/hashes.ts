@@ -21,7 +21,7 @@ export function hashAt(list: Buffer, index: number): Buffer {
   return list.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES)
 }
 
-/** The two hashes of a whole file, either of which names it. */
+/** Computes a whole file's SHA-256 and SHA-1. A file can be looked up by either. */
 export class FileSum {
   private readonly sha256Hash = createHash('sha256')
   private readonly sha1Hash = createHash('sha1')
@@ -45,9 +45,9 @@ export interface ChainState {
 const NOTHING = Buffer.alloc(0)
 
 /**
- * A hash of all bytes so far that a later writer can continue. `chain` covers the hashes of the
- * full chunks, `tail` is the hash of the bytes after them. So the inner state of a SHA-256 never
- * needs to be stored.
+ * A running hash of an upload that a later writer can continue, without storing the internal state
+ * of SHA-256. `chain` covers the hashes of the full chunks, and `tail` is the hash of the bytes
+ * after them.
  */
 export class HashChain {
   private chunk: Hash = createHash('sha256')

@@ -1,6 +1,6 @@
 /**
  * Files of any size, stored in the keys of a cluster. Nodes and clients share this code, each with
- * its own `FileStore`.
+ * its own `FileStore`. Start reading at `files.ts`, which lists the parts.
  */
 
 export {

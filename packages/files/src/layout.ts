@@ -3,19 +3,19 @@ import { CassioError } from '@cassiopeia/protocol'
 /** How files are divided into chunks, and their hashes into lists. Pure. */
 
 export const HASH_BYTES = 32
-/** Larger chunks are no faster, and other requests wait longer behind them. */
+/** Larger chunks would be no faster, and would delay other requests. */
 export const CHUNK_BYTES_MAX = 512 * 1024
 const CHUNK_BYTES_MIN = 4 * 1024
 /** A file with up to this many chunks has their hashes in its record. */
 export const DIRECT_MAX = 64
 const LIST_HASHES_MAX = 4_096
 /**
- * The most lists that a file's record names. The record also holds a name and a media type, and is
- * part of transactions.
+ * Limits the list hashes in a file's record. The record must stay small, because it also holds a
+ * name and a media type, and is written in transactions.
  */
 const LISTS_MAX = 1_024
 
-/** @throws CassioError CASSIO_CONFIG where values are too small for files. */
+/** @throws CassioError CASSIO_CONFIG if `valueBytesMax` is too small for files. */
 export function chunkBytesFor(valueBytesMax: number): number {
   if (valueBytesMax >= CHUNK_BYTES_MIN) return Math.min(valueBytesMax, CHUNK_BYTES_MAX)
   const message = `values of at most ${valueBytesMax} bytes are too small for files`
@@ -32,7 +32,7 @@ export function hashesPerList(chunkBytes: number): number {
   return Math.min(LIST_HASHES_MAX, Math.floor(chunkBytes / HASH_BYTES))
 }
 
-/** The size of the largest file, in bytes. */
+/** The maximum size of a file with this chunk size. */
 export function fileBytesMax(chunkBytes: number): number {
   const lists = Math.min(LISTS_MAX, Math.floor(chunkBytes / 2 / HASH_BYTES))
   return lists * hashesPerList(chunkBytes) * chunkBytes

@@ -15,7 +15,7 @@ export interface FileRecord {
   readonly chunkBytes: number
   /** The upload that stored the chunks; empty if the content is in `pieces`. */
   readonly upload: Buffer
-  /** The hashes of the chunks, or of the lists that hold these, or the content itself. */
+  /** By file size: the content itself, the chunks' hashes, or the hashes of their hash lists. */
   readonly pieces: Buffer
   readonly sha1: Buffer
   /** Uploads minus deletions. The file is deleted when this reaches 0. */
@@ -25,44 +25,40 @@ export interface FileRecord {
   readonly name: string
   readonly storedAtMs: number
   /**
-   * The content lies in a bucket, so readers read further ahead. It is only a hint, because released
-   * SDKs drop it: `CopyRecord` says where the content is.
+   * Whether the content is in a bucket, which makes readers read further ahead. Only a hint, as
+   * older SDKs drop this field. The `CopyRecord` says where the content really is.
    */
   readonly inBucket?: boolean
 }
 
-/** The state of an upload. */
 export interface UploadRecord {
-  /** When it last made progress. */
+  /** When the upload last made progress. */
   readonly activeMs: number
   readonly chunkBytes: number
-  /** Bytes of the whole file; -1: not known yet. */
+  /** The size of the whole file; -1 if not known yet. */
   readonly size: number
   readonly type: string
   readonly name: string
   /** Bytes that are stored, and need not be sent again. */
   readonly offset: number
-  /** The `HashChain` over these bytes: the full chunks, and the rest. */
+  /** The `HashChain` state at `offset`: `chain` for the full chunks, `tail` for the rest. */
   readonly chain: Buffer
   readonly tail: Buffer
-  /** There are no chunks with this number or a higher one. */
+  /** An upper bound on the chunk numbers: no chunk has this number or a higher one. */
   readonly reserved: number
-  /** The only writer that may continue the upload, and the first of its turns. */
+  /** The only writer that may continue the upload. Its tail keys are `turn` and `turn + 1`. */
   readonly writer: Buffer
   readonly turn: number
-  /** The turn in which the tail was stored. */
+  /** The number of the key that holds the current tail (the partial last chunk). */
   readonly tailTurn: number
   /** SHA-256 of the file that the upload has become; empty until then. */
   readonly file: Buffer
   /**
-   * Its chunks are being removed, and it cannot be continued. If it has become a file, only
-   * leftovers are removed.
+   * Whether the upload's chunks are being removed, so that it cannot be continued. If the upload
+   * has become a file, only leftovers are removed.
    */
   readonly isDropped: boolean
-  /**
-   * The caller's text about the file; empty if it gave none, or if a node of release 0.1 wrote the
-   * record.
-   */
+  /** The caller's opaque text about the file. Empty if none was given, or from release 0.1. */
   readonly metadata: string
 }
 
@@ -126,8 +122,8 @@ export function decodeUpload(bytes: Buffer): UploadRecord {
 }
 
 /**
- * @param kinds One letter for each field: n for a number, b for bytes, s for a string. Later
- *   releases may add fields at the end.
+ * Unpacks a record and checks its field types. `kinds` has a letter for each field: n for a number,
+ * b for bytes, s for a string. Later releases may add fields at the end.
  */
 export function fieldsOf(bytes: Buffer, kinds: string): readonly unknown[] {
   let fields: unknown

@@ -2,7 +2,7 @@ import { RetryPolicy } from '@cassiopeia/env'
 import { CassioError, errorOfRepeat, isOfKind, isTransient } from '@cassiopeia/protocol'
 import type { FileStore } from './file-store'
 
-/** A node that restarts is back within this time. */
+/** How long to retry: long enough for a node to restart. */
 const RETRYING_MS_MAX = 30_000
 /** Bounds the attempts even if the wall clock jumps back. */
 const ATTEMPTS_MAX = 32
@@ -15,7 +15,7 @@ export function areReplicasFull(error: unknown): error is CassioError {
   return code === 'CASSIO_DISK_FULL' || (full > 0 && received + causes.length - full < required)
 }
 
-/** Sums up the replicas' errors, whose details do not help a caller that uploads a file. */
+/** Replaces the replicas' separate errors by one that tells the caller the disks are full. */
 function diskFull({ causes }: CassioError): CassioError {
   return new CassioError('CASSIO_DISK_FULL', 'the disks of the replicas are full', { causes })
 }
@@ -37,7 +37,7 @@ export function withRetries<Result>(
     return mayBeDone ? errorOfRepeat(failure) : failure
   }
   const mayRepeat = (error: unknown, attempt: number): boolean => {
-    // Each attempt gets a new stamp. Freeing a disk takes longer than callers wait.
+    // Retry stamp errors, as each attempt gets a new stamp. A full disk would not clear in time.
     const code = error instanceof CassioError ? error.code : undefined
     const mayPass = (isTransient(error) && !isOfKind(code, 'space')) || isOfKind(code, 'stamp')
     return mayPass && attempt < ATTEMPTS_MAX && isWanted()

@@ -9,12 +9,12 @@ import { WritePipeline } from './write-pipeline'
 const NOTHING = Buffer.alloc(0)
 const CONCURRENT_REMOVALS = 16
 export const DAY_MS = 86_400_000
-/** The key that announces uploads is written again when it is older than this. */
+/** `HAS_UPLOADS_KEY` is written again at this interval; see `announceUploads`. */
 const ANNOUNCE_EVERY_MS = 3_600_000
 
 /**
- * Each writer has this many keys for the bytes after the last full chunk. It alternates between
- * them, so that the tail that counts is never overwritten.
+ * Each writer has this many keys for the tail: the bytes after the last full chunk. It alternates
+ * between them, so that it never overwrites the tail that the upload's record names.
  */
 export const TAILS_PER_TURN = 2
 
@@ -26,15 +26,15 @@ export interface UploadTerms {
   /** Media type. */
   readonly type: string
   readonly name: string
-  /** Bytes; -1: not known yet. */
+  /** In bytes; -1 if not known yet. */
   readonly size: number
-  /** Text about the file that is returned as it was given. */
+  /** Opaque text about the file, which is returned unchanged. */
   readonly metadata?: string
 }
 
 /**
- * The records of uploads. A record is written before the upload's first chunk, and deleted after
- * its last one. So chunks that belong to no file can always be found.
+ * Manages the records of uploads. A record is written before the upload's first chunk, and deleted
+ * only after all its chunks are. So chunks that belong to no file can always be found.
  */
 export class Uploads {
   private announcedMs = Number.NEGATIVE_INFINITY
@@ -85,8 +85,8 @@ export class Uploads {
   }
 
   /**
-   * Makes `writer` the only one that may continue the upload.
-   * @returns undefined when there is none.
+   * Makes `writer` the only writer that may continue the upload.
+   * @returns the upload's record; undefined if there is no such upload.
    */
   take(id: Buffer, writer: Buffer): Promise<UploadRecord | undefined> {
     const key = uploadKey(id)
@@ -122,11 +122,10 @@ export class Uploads {
   }
 
   /**
-   * Ends an upload, and removes what it stored.
-   * @returns whether there was one.
+   * Aborts an upload, and removes what it stored.
    *
-   * @param only Drops it only if it has made no progress since `activeMs`, or if `writer` still
-   *   owns it.
+   * @param only Conditions: no progress since `activeMs`, or `writer` still owns the upload.
+   * @returns whether an upload was dropped.
    */
   async drop(id: Buffer, only: DropTerms = {}): Promise<boolean> {
     const key = uploadKey(id)
@@ -149,15 +148,15 @@ export class Uploads {
   }
 
   /**
-   * Drops an upload from a full disk, where nothing can be written, only deleted; this upload may
-   * be what has filled it. Its record is deleted last, so that an interrupted removal is completed
-   * later. No writer can take over the upload meanwhile, as that would be a write.
+   * Drops an upload while the disks are full, perhaps from this very upload. Keys can then be
+   * deleted but not written. The record is deleted last, so that an interrupted removal is
+   * completed later. No writer can take over the upload meanwhile, as that would be a write.
    */
   private async dropOnFullDisk(id: Buffer, only: DropTerms): Promise<boolean> {
     const { store } = this
     const key = uploadKey(id)
-    // Only the replicas with free space may have the newest version. Then a majority read fails, as
-    // it cannot copy that version to the others.
+    // A majority read fails if it cannot copy the newest version to a full replica, so fall back to
+    // reading one replica.
     const known = droppable(await store.read(key, 'most').catch(() => store.read(key, 'one')), only)
     if (known !== undefined) await this.removePieces(id, known)
     const removed = await withRetries(store, () =>
@@ -173,8 +172,8 @@ export class Uploads {
   }
 
   /**
-   * Removes what a dropped upload stored, then its record. If the upload has become a file, the
-   * record expires by itself.
+   * Deletes a dropped upload's data, then its record. If the upload has become a file, the record
+   * is kept for a day instead.
    */
   async remove(id: Buffer, record: UploadRecord): Promise<void> {
     await this.removePieces(id, record)
@@ -197,7 +196,7 @@ export class Uploads {
 
   /** @param chunks The number of chunks whose hashes the lists hold. */
   removeLists(id: Buffer, chunks: number, chunkBytes: number): Promise<void> {
-    // Up to `DIRECT_MAX` chunks have no lists.
+    // A file of up to `DIRECT_MAX` chunks has no hash lists.
     const count = chunks > DIRECT_MAX ? Math.ceil(chunks / hashesPerList(chunkBytes)) : 0
     return this.removeAll(Array.from({ length: count }, (_, i) => listKey(id, i)))
   }
@@ -226,9 +225,8 @@ export class Uploads {
   }
 
   /**
-   * Writes the key that announces uploads: without it, nodes up to 0.4.0 do not look for them. A
-   * sweep deletes the key when it is a day old and there are no uploads, so one write an hour is
-   * enough.
+   * Writes `HAS_UPLOADS_KEY`, without which nodes up to 0.4.0 do not sweep uploads. A sweep deletes
+   * the key only when it is a day old and there are no uploads, so one write an hour is enough.
    */
   async announceUploads(): Promise<void> {
     const nowMs = this.store.wallMs()
@@ -242,10 +240,7 @@ export class Uploads {
 
 type DropTerms = Partial<Pick<UploadRecord, 'activeMs' | 'writer'>>
 
-/**
- * @returns the record if the upload is no file yet and `only` still holds: a file is not removed
- *   with its upload.
- */
+/** Returns the record if the upload meets `only`, and has not become a file. */
 function droppable(found: Buffer | undefined, only: DropTerms): UploadRecord | undefined {
   const record = found && decodeUpload(found)
   if (record === undefined || record.file.length > 0) return undefined
@@ -270,10 +265,7 @@ export function isGone(
   return record === undefined || (record.isDropped && record.file.length === 0)
 }
 
-/**
- * Keeps the record of an upload that has become a file for another day, for clients that missed the
- * answer.
- */
+/** Keeps a committed upload's record for a day, for clients that missed the answer. */
 export function keepForADay(
   key: Buffer,
   record: UploadRecord,
@@ -284,7 +276,7 @@ export function keepForADay(
   return { changes: [{ key, value, expiresAtMs }], result: undefined }
 }
 
-/** An upload record by which the chunks of a deleted file are removed. */
+/** Returns the record of a dropped upload, which marks a deleted file's chunks for removal. */
 export function droppedRecord(chunks: number, chunkBytes: number, nowMs: number): UploadRecord {
   return {
     activeMs: nowMs,

@@ -5,7 +5,7 @@ export class WritePipeline {
 
   constructor(private readonly size: number) {}
 
-  /** After a failure the writes in progress are of no use any more. */
+  /** Whether a write has failed, so that retrying the others is pointless. */
   get hasFailed(): boolean {
     return this.failure !== undefined
   }

@@ -1,13 +1,13 @@
 /**
- * The environment of scripts: Lua without files, processes and modules, plus the libraries that
- * Redis adds. This code runs once for each state, before all scripts that share it. `host` contains
- * the functions that the server implements.
+ * Lua code that builds the sandbox: Lua without files, processes and modules, plus the libraries
+ * that Redis adds. It runs once in each Lua state, before any script. `host` contains the functions
+ * that the server implements.
  *
- * Scripts see libraries only through proxy tables, which they cannot change. No function here reads
- * globals. Together this ensures that no script can alter what another one sees.
+ * Scripts see libraries only through read-only proxy tables, and no function here reads globals. So
+ * no script can alter what another script sees.
  *
- * Returns the function that turns errors into tables, the table of all globals, the proxy through
- * which scripts see it, and the list of all proxies. The proxies themselves must stay empty.
+ * The code returns four values: the handler that turns errors into tables, the table of globals,
+ * the proxy for that table, and the list of all proxies. The proxies themselves must stay empty.
  */
 export const PRELUDE: string = `
 local host = ...

@@ -27,7 +27,7 @@ export class ScriptCache {
   add(source: Buffer): string {
     const sha1 = sha1Of(source)
     if (this.sources.has(sha1)) return sha1
-    // A part of Node's pool would keep all 8 KiB of it.
+    // Copy the source: a slice of Node's buffer pool would keep the whole 8 KiB slab alive.
     const copy = Buffer.allocUnsafeSlow(source.length)
     copy.set(source)
     this.sources.set(sha1, copy)

@@ -11,10 +11,7 @@ import { LuaError, type LuaLimits, ScriptStopped } from './interpreter/lua-machi
 import { type WasmModule, WebAssembly } from './interpreter/wasm-host'
 import { type Script, type ScriptCall, ScriptState } from './script-state'
 
-/**
- * A node does nothing else while a script runs. This many instructions take some tenths of a
- * second.
- */
+/** A running script blocks the node. `instructionsMax` takes some tenths of a second. */
 const LIMITS: LuaLimits = {
   memoryBytesMax: SCRIPT_BYTES_MAX,
   instructionsMax: 50_000_000,
@@ -23,7 +20,7 @@ const LIMITS: LuaLimits = {
 
 /**
  * Runs Lua 5.1 scripts, one at a time. A script sees only its arguments and the results of its
- * calls, and nothing of earlier scripts. The same calls therefore have the same results. Lua is
+ * commands, and nothing of earlier scripts. So the same inputs always give the same result. Lua is
  * loaded when the first script runs.
  */
 export class ScriptRunner {
@@ -38,17 +35,14 @@ export class ScriptRunner {
     this.limits = { ...LIMITS, ...limits }
   }
 
-  /**
-   * Compiles a script.
-   * @returns what is wrong with it; undefined if it can run.
-   */
+  /** Compiles a script. Returns the compile error, or undefined if the script can run. */
   check(source: Buffer): ReplyError | undefined {
     return this.useState((state) => state.compile({ source, sha1: sha1Of(source) }))
   }
 
   /**
-   * @returns ReplyError if the script fails; NodeRefusal if it lacks memory.
-   * @throws NodeRefusal if it takes too long, or if a call or its reply is too large.
+   * @returns ReplyError if the script fails; NodeRefusal if it runs out of memory.
+   * @throws NodeRefusal if the script takes too long, or if a call or its reply is too large.
    * @throws whatever `call` throws.
    */
   run(script: Script, call: ScriptCall): RespReply {
@@ -58,7 +52,7 @@ export class ScriptRunner {
   private useState<Result>(use: (state: ScriptState) => Result): Result {
     this.module ??= new WebAssembly.Module(readLuaBinary())
     const state = this.state ?? new ScriptState(this.module, this.limits, this.monotonicMs)
-    // If the script is interrupted, the state is unusable for others.
+    // An interrupted script leaves the state unusable. `finally` puts a reusable state back.
     this.state = undefined
     try {
       return use(state)

@@ -21,15 +21,12 @@ const PRELUDE_BYTES = Buffer.from(PRELUDE)
  * into the source, and use each script only once.
  */
 const COMPILED_MAX = 500
-/**
- * The source of these scripts has at most this many bytes. The compiled form takes about as much
- * memory.
- */
+/** Limits the total source size of the cached scripts. Their bytecode is about as large. */
 const COMPILED_BYTES_MAX = 1024 * 1024
 /** A state that uses more memory than this is discarded. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024
 
-/** Between scripts, the stack contains these values, from the bottom up. */
+/** Indexes of the values that stay on the Lua stack between scripts. `PRELUDE` returns 1 to 4. */
 const HANDLER = 1
 const GLOBALS = 2
 const GLOBALS_PROXY = 3
@@ -39,7 +36,6 @@ const BASE = NAMES + REPLY_NAMES.length - 1
 
 export interface Script {
   readonly source: Buffer
-  /** The SHA-1 of the source. It is the key under which the compiled script is cached. */
   readonly sha1: string
   readonly keys: readonly Buffer[]
   readonly args: readonly Buffer[]
@@ -97,7 +93,6 @@ export class ScriptState {
     for (const name of REPLY_NAMES) lua.pushText(name)
   }
 
-  /** Whether the state can run more scripts. */
   get isReusable(): boolean {
     const { lua } = this
     if (this.isRunning || lua.memoryBytes > KEPT_BYTES_MAX) return false
@@ -132,7 +127,7 @@ export class ScriptState {
     const [result, names] = [lua.at(-1), lua.at(NAMES)]
     if (isDone) return readReply(lua.heap, result, names, this.host.version)
     const failure = readFailure(lua.heap, result, names, script.sha1)
-    // Lua's errors have only a text.
+    // Lua errors have no codes, so only the text shows that memory ran out.
     return failure.includes('not enough memory')
       ? new NodeRefusal(failure)
       : new ReplyError(failure)

@@ -8,7 +8,7 @@ const FLAGS: ReadonlySet<string> = new Set([
   ...['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'],
 ])
 
-/** The properties that a script declares in its first line, such as `#!lua flags=no-writes`. */
+/** What a script declares in its first line, such as `#!lua flags=no-writes`. */
 export interface Shebang {
   /**
    * The number of bytes before the Lua source. The line feed belongs to the source, so that line
@@ -18,7 +18,7 @@ export interface Shebang {
   readonly isReadOnly: boolean
 }
 
-/** @throws ReplyError in Redis' words. */
+/** @throws ReplyError with Redis' error text if the line is malformed. */
 export function readShebang(source: Buffer): Shebang {
   const start = source[0] === 0xef && BYTE_ORDER_MARK.equals(source.subarray(0, 3)) ? 3 : 0
   if (source[start] !== MARK[0] || source[start + 1] !== MARK[1]) {

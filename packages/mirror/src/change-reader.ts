@@ -2,7 +2,7 @@ import { KeyMap } from '@cassiopeia/protocol'
 import { type MirrorState, NEVER, type Removal } from './ports'
 
 export type MirrorChange =
-  /** The reader owns the cell. */
+  /** `cell` is a copy, which the caller may keep. */
   | { readonly type: 'set'; readonly name: string; readonly cell: Buffer }
   | ({ readonly type: 'delete'; readonly name: string } & Removal)
   /** All keys that were present at the beginning have been returned. */
@@ -14,31 +14,32 @@ interface ReadStore {
   readonly error: Error | undefined
 }
 
-/** A key that has changed since the reader last got it. */
+/** A key that has changed since `take` last returned it. */
 interface Changed {
-  /** Whether the reader has a value for it, or will get one among the present values. */
+  /** Whether the consumer already has a value for the key, or will get one before 'ready'. */
   readonly isKnown: boolean
-  /** Up to when the store was current before the change. */
+  /** The store's `currentMs` before the key's first unreturned change. */
   readonly currentMs: number
   removal: Removal | undefined
 }
 
 /**
- * Returns the present values of a mirror, then 'ready', then its changes. It begins once the mirror
- * is complete.
+ * Returns the present values of a mirror, then 'ready', then the mirror's changes. It returns
+ * nothing until the mirror is complete.
  *
- * A reader keeps only the names of changed keys, and looks up a value when it returns it. So a slow
- * reader gets the latest value of each key, and needs no gap. A key that comes and goes unseen is
- * forgotten, which bounds the names by those that the reader knows plus those that the mirror has.
+ * A reader queues only the names of changed keys, and looks up a value when it returns the change.
+ * So a slow consumer gets the latest value of each key, and the queue never overflows. A key that
+ * is added and removed before the consumer sees it leaves the queue. So the queue is bounded by the
+ * keys that the consumer knows plus the keys that the mirror has.
  */
 export class ChangeReader {
   isClosed = false
-  /** The initial keys that are still to be returned. Undefined until the first is taken. */
+  /** The initial keys that are still to be returned. Undefined until `take` lists them. */
   private present: string[] | undefined
   private isReady = false
   private beganMs = NEVER
   private readonly changed = new KeyMap<Changed>()
-  /** The iterator over `changed`. It is reused, as a new one would scan all deleted slots. */
+  /** The iterator over `changed`. It is reused, because a new iterator rescans deleted slots. */
   private next: Iterator<[string, Changed]> | undefined
   private onWake: (() => void) | undefined
 
@@ -49,8 +50,8 @@ export class ChangeReader {
   ) {}
 
   /**
-   * After 'ready', the changes that were taken include every write that was acknowledged before
-   * this time. Before 'ready', it holds for the values that were taken.
+   * After 'ready', the changes taken so far include every write acknowledged before this time.
+   * Before 'ready', that is true only of the keys taken so far.
    */
   get currentMs(): number {
     const { currentMs } = this.store.state
@@ -103,7 +104,6 @@ export class ChangeReader {
     this.onWake = undefined
   }
 
-  /** May be called twice. */
   close(): void {
     this.isClosed = true
     this.changed.clear()

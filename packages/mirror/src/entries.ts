@@ -11,11 +11,11 @@ import { type MirrorSink, NEVER, nameOfKey, type Removal, type SourceEvent } fro
 
 /** A mirror's record of a key that has a value. */
 export interface Entry {
-  /** 16 characters, which sort like the stamp. */
+  /** The stamp's 16 bytes as a latin1 string, so that `<` compares stamps. */
   readonly stamp: string
   readonly expiryMs: number
   readonly bytes: number
-  /** When the version arrived, in whole seconds, which take less memory than a fraction. */
+  /** When this version arrived, in whole seconds, because an integer takes less memory. */
   readonly arrivedS: number
   /** The number of the last scan that has confirmed the key. */
   scan: number
@@ -24,7 +24,7 @@ export interface Entry {
 /** The last version of a key that has no value now. */
 export interface RemovedKey {
   readonly stamp: string
-  /** Whether the stamp is that of a delete. If not, this very version may come back. */
+  /** Whether `stamp` is a tombstone's. If not, the version with this stamp may come back. */
   readonly isDeleted: boolean
   readonly sinceMs: number
 }
@@ -34,15 +34,15 @@ interface Expiry {
   readonly expiryMs: number
 }
 
-/** The memory that a key takes besides its cell, with the store's share. */
+/** The estimated memory per key besides its cell and name, here and in `MirrorStore` together. */
 export const OVERHEAD_BYTES = 250
-/** A watch that continues through another node may repeat versions for this long. */
+/** How long removed keys are remembered. A watch that changes nodes may repeat old versions. */
 const GONE_MS = 60_000
 /** Between scans, at most this many removed keys are remembered. */
 const GONE_MAX = 100_000
-/** A report of the nodes' time that may be older than this is ignored, except the first. */
+/** A report of the nodes' time is ignored if it may be older than this, unless it is the first. */
 const TIME_ERROR_MS_MAX = 500
-/** The clocks of nodes may differ by this much without causing a scan. */
+/** The nodes' time may go back by this much, as their clocks differ, without causing a rescan. */
 const SKEW_MS = 1_000
 
 export const MISSING: Removal = Object.freeze({ stamp: undefined, isExpired: false })
@@ -57,9 +57,9 @@ export function stampOf(cell: Buffer): string {
 }
 
 /**
- * The keys of a mirror, and those that it has removed lately. It passes each change on to the sink,
- * and removes keys when they expire by the nodes' time. That time advances with the monotonic
- * clock: this host's wall clock may be wrong by hours. Pure.
+ * Tracks the keys of a mirror, and the keys that were removed recently. Passes each change on to
+ * the sink. Keys expire by the nodes' time, which is kept as an offset from the monotonic clock,
+ * because this host's wall clock may be wrong by hours. Pure.
  */
 export class Entries {
   readonly present = new KeyMap<Entry>()
@@ -69,7 +69,7 @@ export class Entries {
   private presentBytes = 0
   private goneBytes = 0
   private isTimeReported = false
-  /** The latest expiry by which a key was removed or left out. */
+  /** The latest expiry time of any key that was dropped as expired. */
   private expiredUntilMs = NEVER
   private readonly expiries = new MinHeap<Expiry>((a, b) => a.expiryMs < b.expiryMs)
 
@@ -80,7 +80,7 @@ export class Entries {
     return this.presentBytes + this.goneBytes
   }
 
-  /** When the next key expires. */
+  /** When the next key expires, on the monotonic clock. */
   get dueMs(): number {
     const first = this.expiries.peek()
     if (first === undefined || this.offsetMs === undefined) return Number.POSITIVE_INFINITY
@@ -91,7 +91,7 @@ export class Entries {
     return this.offsetMs === undefined ? NEVER : nowMs + this.offsetMs
   }
 
-  /** @returns whether the time has gone back, so that keys were removed too early. */
+  /** Adopts the nodes' time. Returns true if it went back, so that keys expired too early. */
   setTime({ wallMs, sinceMs }: NonNullable<SourceEvent['time']>, nowMs: number): boolean {
     if (this.isTimeReported && nowMs - sinceMs > TIME_ERROR_MS_MAX) return false
     this.isTimeReported = true
@@ -101,7 +101,7 @@ export class Entries {
     return true
   }
 
-  /** Takes the time from a new change, for nodes of earlier releases, which report none. */
+  /** Estimates the nodes' time from a new change's stamp. Older releases report no time. */
   guessTime(cell: Buffer, nowMs: number): void {
     if (!this.isTimeReported) this.offsetMs = stampMs(cell, CELL_STAMP_AT) - nowMs
   }
@@ -137,7 +137,7 @@ export class Entries {
     this.goneBytes += name.length + OVERHEAD_BYTES
   }
 
-  /** Forgets removed keys that are old, or too many. */
+  /** Forgets removed keys after `GONE_MS`, and the oldest beyond `GONE_MAX`. */
   forgetOld(nowMs: number): void {
     for (const [name, { sinceMs }] of this.gone) {
       if (nowMs - sinceMs < GONE_MS && this.gone.size <= GONE_MAX) return
@@ -145,7 +145,6 @@ export class Entries {
     }
   }
 
-  /** Removes the keys that have expired. */
   expire(nowMs: number): void {
     const { expiries, present } = this
     while (this.dueMs <= nowMs) {
@@ -153,13 +152,13 @@ export class Entries {
       const entry = present.get(name)
       if (entry?.expiryMs === expiryMs) this.expireKey(name, entry.stamp, expiryMs, nowMs)
     }
-    // Each renewal of a key leaves its earlier expiry in the queue.
+    // Each renewal of a key leaves its old expiry in the heap. Rebuild the heap if they pile up.
     if (expiries.size > 2 * present.size + 1_000) {
       const current = expiries.items.filter(
         ({ name, expiryMs }) => present.get(name)?.expiryMs === expiryMs,
       )
       expiries.clear()
-      // A key that has returned to an earlier expiry is there twice.
+      // Deduplicate: a key that has returned to an earlier expiry time is in the heap twice.
       for (const expiry of new KeyMap(current.map((each) => [each.name, each])).values()) {
         expiries.push(expiry)
       }

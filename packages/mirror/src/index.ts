@@ -1,18 +1,17 @@
 /**
- * A mirror is a copy of a prefix that keeps itself current. Nodes, clients and agents use the same
- * one, each with its own source.
+ * A mirror is a local copy of all keys with a prefix, which keeps itself current by watching and
+ * scanning. Nodes, clients and agents all use this package, each with its own source of data.
  *
- * - `ports` has the source that a mirror reads, and the sink that gets its changes.
- * - `mirror-core` decides what the copy contains and how fresh it is. `entries` has its keys and
+ * - `ports` defines the source that a mirror reads, and the sink that receives its changes.
+ * - `mirror-core` decides what the copy contains and how fresh it is. `entries` tracks the keys and
  *   their stamps, but no values.
- * - `mirror-driver` runs the core: it watches, scans, reads and tries again. With a sink of your
- *   own, such as a SQL view, this is all that you need.
- * - `mirror-store` is the sink that keeps the values, and `change-reader` one reader of its
- *   changes.
- * - `mirror` joins driver, store and file. `mirror-file` has the file's format, and `mirror-saver`
- *   decides when to write it.
- * - `present-stream` turns a mirror into the answer to `GET /v1/watch?values=present`.
- *   `stream-source` feeds a mirror from such an answer, which `stream-decoder` parses.
+ * - `mirror-driver` does the core's I/O: it watches, scans, reads and retries. A caller with its
+ *   own sink, such as a SQL view, needs only the driver.
+ * - `mirror-store` is the sink that keeps values in memory. `change-reader` reads its changes.
+ * - `mirror` combines driver, store and an optional file. `mirror-file` has the file's format, and
+ *   `mirror-saver` decides when to write the file.
+ * - `present-stream` serves a mirror as the response to `GET /v1/watch?values=present`.
+ *   `stream-source` feeds another mirror from such a response, which `stream-decoder` parses.
  */
 export type { ChangeReader, MirrorChange } from './change-reader'
 export { MIRROR_DEFAULTS, Mirror, type MirrorOptions } from './mirror'

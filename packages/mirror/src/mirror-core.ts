@@ -20,17 +20,16 @@ import {
   type SourceEvent,
 } from './ports'
 
-/** A key that must be read. */
+/** A key whose value is in doubt, and must be read from the cluster at QUORUM. */
 export interface PendingRead {
   readonly name: string
   /** Until it has been read, the key is known to be current only up to this time. */
   readonly currentMs: number
   dueMs: number
-  /** The newest version that the watch has reported and the mirror has not taken. Empty: none. */
+  /** The stamp of the newest version that the watch reported but the mirror held back, or ''. */
   stamp: string
-  /** From this time on, that version is no longer on its way to a quorum. */
+  /** By this time, the write of version `stamp` has reached a quorum or has failed. */
   settledMs: number
-  /** When the read was sent. */
   sentMs: number
   /** Whether the watch or a scan has delivered a version since the read was sent. */
   isOvertaken: boolean
@@ -38,42 +37,46 @@ export interface PendingRead {
 
 /** A write that has reached one replica is acknowledged within this time, or never. */
 const IN_FLIGHT_MS = 15_000
-/** With more reads than this, `currentMs` waits for them, instead of comparing each. */
+/** With more pending reads than this, `advance` leaves `currentMs` alone, to avoid a long loop. */
 const READS_COMPARED_MAX = 1_000
 
 /**
- * Decides what a mirror contains, and up to when it is current. Pure.
+ * Decides what a mirror contains, and up to when it is current. The inputs are a watch (a stream of
+ * changes), scans of the prefix, and reads of single keys at QUORUM. Pure.
  *
- * 1. The watch starts, then a scan. Of two versions of a key the higher stamp wins. The stamps of
- *    deleted keys are remembered, because a page of the scan may be older than a delete.
- * 2. After a gap, another scan follows. A gap during a scan needs one more: the lost change may
- *    belong to a page that was read before.
- * 3. A key that a scan does not show, or shows with an older stamp, is read before it is removed or
- *    set back. The scan may have passed it before it was written.
- * 4. A scan shows no deletes, so the watch may bring back a deleted key by an old version. A
- *    version that may be older than the scan, of a key that the scan has not confirmed, is
- *    therefore read.
- * 5. A read may miss a write that is still on its way to a quorum, and the watch reports no version
- *    twice. So a read that contradicts a recent version is repeated after `IN_FLIGHT_MS`.
+ * 1. The watch starts first, then a scan. Of two versions of a key, the higher stamp wins. The
+ *    stamps of deleted keys are remembered, because a page of the scan may be older than a delete.
+ * 2. A gap means that the watch may have missed changes, so another scan follows. A gap during a
+ *    scan also needs a new scan: the missed change may belong to a page that was already read.
+ * 3. If a scan lacks a key, or shows an older stamp, the key is read before it is removed or set
+ *    back. The scan may have passed the key's position before the key was written.
+ * 4. A scan shows no tombstones, so an old version from the watch could resurrect a deleted key. So
+ *    if the scan has not confirmed a key, and the version may predate the scan, the key is read.
+ * 5. A read may miss a write that is still on its way to a quorum, and the watch will not report
+ *    that write again. So a read that contradicts a recent version is repeated after
+ *    `IN_FLIGHT_MS`.
  *
- * The mirror is current up to the start of its last scan. If no gap has come since that start, it
- * is also current as far as the watch is. A key that waits to be read limits both times.
+ * "Current up to T" means that the mirror has every write acknowledged before T. The mirror is
+ * current up to the start of its last finished scan. If there was no gap since that start, it is
+ * current as far as the watch is. A key that waits for a read holds this time back.
  *
- * If the source is another mirror, none of this applies: its versions replace ours, and so does its
- * freshness.
+ * If the source is another mirror, none of this applies: we adopt its versions and its freshness.
  */
 export class MirrorCore {
   readonly entries: Entries
   private state: MirrorState = { isComplete: false, currentMs: NEVER }
   private readonly reads = new KeyMap<PendingRead>()
-  /** The mirror is current up to this time, except for `reads`. */
+  /** The mirror is current up to this time, except for the keys in `reads`. */
   private basisMs = NEVER
   private watchedMs = NEVER
-  /** Whether a gap has come since the last scan began, and since the last finished one began. */
+  /**
+   * `hasNewGap`: the watch had a gap since the last scan began. `hasOpenGap`: it had a gap since
+   * the last finished scan began.
+   */
   private hasNewGap = true
   private hasOpenGap = true
   private scan = { number: 0, startMs: NEVER, startWallMs: NEVER, isRunning: false }
-  /** Whether the watch says how fresh it is. Nodes of earlier releases do not. */
+  /** Whether the watch reports how current it is. Nodes of older releases do not report that. */
   isDated = true
 
   /** @param accepts Selects the keys to keep. */
@@ -96,13 +99,13 @@ export class MirrorCore {
     return this.entries.bytes + this.reads.size * OVERHEAD_BYTES
   }
 
-  /** Adds cells of an earlier copy. Call it before anything else. */
+  /** Adds cells from a saved copy of the mirror. Call it before anything else. */
   restore(cells: Buffer): void {
     invariant(this.scan.number === 0, 'a copy is restored before the first scan')
     for (const cell of this.wanted(cells)) this.entries.put(nameOf(cell), cell, -1, -IN_FLIGHT_MS)
   }
 
-  /** Call it when the earlier copy is whole. */
+  /** Call it after `restore` has received the whole saved copy. */
   onRestored(currentMs: number, offsetMs: number | undefined): void {
     this.state = { isComplete: true, currentMs }
     this.basisMs = currentMs
@@ -126,9 +129,7 @@ export class MirrorCore {
     this.hasOpenGap = true
   }
 
-  /**
-   * Brings forward the reads and scans that keep the mirror from being current up to `wantedMs`.
-   */
+  /** Moves up the reads and scans that the mirror needs to become current up to `wantedMs`. */
   hurry(wantedMs: number): void {
     for (const read of this.reads.values()) {
       if (read.currentMs < wantedMs) read.dueMs = Math.min(read.dueMs, wantedMs)
@@ -136,7 +137,7 @@ export class MirrorCore {
     if (!this.isDated && this.scan.startMs < wantedMs) this.hasNewGap = true
   }
 
-  /** Whether a version may be newer than the last one that the mirror has had of its key. */
+  /** Whether `cell` may be newer than the last version of its key that the mirror has seen. */
   lacks(cell: Buffer): boolean {
     if (!this.accepts(cellKey(cell, 0))) return false
     const { present, gone } = this.entries
@@ -144,12 +145,12 @@ export class MirrorCore {
     return stampOf(cell) > ((present.get(name) ?? gone.get(name))?.stamp ?? '')
   }
 
-  /** Has a key read. The mirror becomes no fresher until it has the answer. */
+  /** Schedules a read of the key. `currentMs` does not advance until the answer arrives. */
   reread(key: Buffer, nowMs: number): void {
     if (this.accepts(key)) this.scheduleRead(nameOfKey(key), nowMs)
   }
 
-  /** Takes an event of a watch on the cluster. */
+  /** Applies an event from a watch on the cluster. */
   onChanges({ cells, marks, signal, currentMs, time }: SourceEvent, nowMs: number): void {
     this.isDated = time !== undefined
     if (time !== undefined && this.entries.setTime(time, nowMs)) this.onGap()
@@ -176,7 +177,7 @@ export class MirrorCore {
     }
   }
 
-  /** Call it after the last page. */
+  /** Call it after the last page. Schedules a read of each key that the scan did not confirm. */
   endScan(nowMs: number): void {
     invariant(this.scan.isRunning, 'only a running scan ends')
     for (const [name, { scan }] of this.entries.present) {
@@ -194,7 +195,7 @@ export class MirrorCore {
     this.hasNewGap = true
   }
 
-  /** Returns reads to send now. One that gets no `onRead` is returned again by the next call. */
+  /** Returns the reads that are due. A read that gets no `onRead` is returned again next time. */
   takeReads(countMax: number, nowMs: number): PendingRead[] {
     const due: PendingRead[] = []
     for (const read of this.reads.values()) {
@@ -214,7 +215,7 @@ export class MirrorCore {
     reads.delete(name)
     const isTaken = cell !== undefined && this.offer(name, cell, nowMs)
     if (isOvertaken) {
-      // The answer may be older than what has come meanwhile.
+      // The answer may be older than a version that arrived meanwhile, so read again.
       const currentMs = cell === undefined ? read.currentMs : sentMs
       reads.set(name, { ...read, currentMs, dueMs: nowMs })
       return
@@ -233,7 +234,7 @@ export class MirrorCore {
     } else if (isSettled) entries.put(name, cell, this.scan.number, nowMs)
   }
 
-  /** Takes an event of another mirror. */
+  /** Applies an event from a source that is itself a mirror. */
   onMirrored({ cells, signal, currentMs, time }: SourceEvent, nowMs: number): void {
     const { entries } = this
     if (time !== undefined && entries.setTime(time, nowMs)) this.onGap()
@@ -252,7 +253,7 @@ export class MirrorCore {
       this.scan.isRunning = false
     }
     if (currentMs === undefined) return
-    // Until 'ready', some keys are as they were, and others as the source has them.
+    // Until 'ready', some keys are old and others are from the source, so the older time counts.
     this.basisMs = this.scan.isRunning ? Math.min(this.basisMs, currentMs) : currentMs
     const isComplete = this.state.isComplete || signal === 'ready'
     this.state = { isComplete, currentMs: this.basisMs }
@@ -269,7 +270,7 @@ export class MirrorCore {
       entries.remove(name, removalBy(cell))
       entries.remember(name, { stamp, isDeleted: true, sinceMs: nowMs })
       const read = this.reads.get(name)
-      // The version for which the key would be read again is overwritten.
+      // The delete supersedes the version that the delayed read was to check, so drop the read.
       if (read !== undefined && read.dueMs > nowMs && stamp >= read.stamp) this.reads.delete(name)
       return
     }
@@ -284,14 +285,14 @@ export class MirrorCore {
     entries.put(name, cell, this.scan.number, nowMs)
   }
 
-  /** Whether the watch may have brought a version that was overwritten before the scan began. */
+  /** Whether this version from the watch may have been overwritten before the scan began. */
   private mayPrecedeScan(cell: Buffer, nowMs: number): boolean {
     const { startMs, startWallMs } = this.scan
     const hasPassed = this.isDated ? this.watchedMs >= startMs : nowMs > startMs + IN_FLIGHT_MS
     return !hasPassed || stampMs(cell, CELL_STAMP_AT) <= startWallMs
   }
 
-  /** Takes a version from a scan or a read. @returns false if a newer one is known. */
+  /** Applies a version from a scan or a read. Returns false if a newer version is known. */
   private offer(name: string, cell: Buffer, nowMs: number): boolean {
     const { entries } = this
     const stamp = stampOf(cell)
@@ -311,7 +312,7 @@ export class MirrorCore {
     return gone !== undefined && (gone.isDeleted ? stamp <= gone.stamp : stamp < gone.stamp)
   }
 
-  /** @param stamp The version that the watch has reported, if that is the reason. */
+  /** @param stamp The stamp of the version from the watch that makes the read necessary, if any. */
   private scheduleRead(name: string, nowMs: number, stamp = ''): void {
     const read = this.reads.get(name) ?? {
       name,
@@ -344,7 +345,7 @@ function isSame(entry: Entry, cell: Buffer): boolean {
   return entry.stamp === stampOf(cell) && entry.expiryMs === cellExpiryMs(cell, 0)
 }
 
-/** A tombstone with an expiry stands for a value that has expired, one without a stamp for none. */
+/** A tombstone with an expiry means "expired". A tombstone with a zero stamp means "missing". */
 function removalBy(tombstone: Buffer): Removal {
   if (cellExpiryMs(tombstone, 0) > 0) return EXPIRED
   if (stampMs(tombstone, CELL_STAMP_AT) === 0) return MISSING

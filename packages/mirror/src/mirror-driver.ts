@@ -16,13 +16,13 @@ export interface DriverOptions {
   /** The mirror fails if its keys and values take more memory than this. */
   readonly bytesMax: number
   /**
-   * The prefix is scanned at this interval even without a gap. Watches can miss a write that has
-   * failed, and that repair spreads later.
+   * The prefix is scanned at this interval even if the watch reports no gap. A watch can miss a
+   * failed write that repair later spreads to the other replicas.
    */
   readonly rescanMs: number
   /** Selects the keys to keep. Default: all. */
   readonly accepts?: ((key: Buffer) => boolean) | undefined
-  /** Called with each failure after which the mirror tries again. */
+  /** Called with each failure that the mirror will retry. */
   readonly onProblem?: ((error: Error) => void) | undefined
   /** Called once, when the mirror has failed permanently or was closed. */
   readonly onEnd?: ((error: Error) => void) | undefined
@@ -33,30 +33,25 @@ const PAUSE_MS_MAX = 2_000
 /** The mirror ends after this many rejections in a row. A node may not know of a new grant yet. */
 const FINAL_TRIES = 5
 const READS_IN_FLIGHT_MAX = 100
-/**
- * With nodes that do not say how fresh a watch is, only scans, at this interval, prove freshness.
- */
+/** The scan interval if the watch does not report how current it is (nodes of older releases). */
 const UNDATED_RESCAN_MS = 30_000
-/** The pause between scans without a gap is at least this many times as long as a scan. */
+/** The pause between periodic scans is at least this many times as long as the last scan took. */
 const RESCAN_PAUSE_FACTOR = 20
 /** Keys that expire within this time of each other are removed together. */
 const TICK_MS = 10
 /** An idle loop checks for work again after `IDLE_MS` to `SLEEP_MS_MAX`. */
 const IDLE_MS = 1_000
 const SLEEP_MS_MAX = 30_000
-/** A source that was asked to hurry is asked again after this time: the request may be lost. */
+/** A request to hurry may get lost, so it is repeated after this time. */
 const HURRY_AGAIN_MS = 500
 
 /**
- * Keeps a sink equal to a source. Three loops run concurrently: one follows the watch, one
- * scans, one reads single keys. Each tries again after a failure, without end. `MirrorCore`
- * decides.
+ * Keeps a sink equal to a source. Three loops run concurrently: one follows the watch, one scans,
+ * and one reads single keys. Each loop retries after failures, and passes its results to
+ * `MirrorCore`, which decides what changes in the sink.
  */
 export class MirrorDriver {
-  /**
-   * Resolves when the sink has all keys for the first time.
-   * @throws the error with which the mirror has ended before that.
-   */
+  /** Resolves when the sink first has all keys. Rejects if the mirror ends before that. */
   readonly ready: Promise<void>
   /** Why the mirror has ended. */
   error: Error | undefined
@@ -70,7 +65,7 @@ export class MirrorDriver {
   private expiry: { readonly timer: Timer; readonly dueMs: number } | undefined
   /** The watch, once it has begun. */
   private watching: SourceWatch | undefined
-  /** Freshness: what `catchUp` wants, when the watch was last hurried, and what it has reached. */
+  /** The last `catchUp`, the last request to hurry the watch, and the watch's `currentMs`. */
   private readonly hurry = { wantedMs: NEVER, askedMs: NEVER, reachedMs: NEVER }
   private isReadIdle = false
 
@@ -87,7 +82,7 @@ export class MirrorDriver {
     this.ready = new Promise((resolve, reject) => {
       this.settleReady = { resolve, reject }
     })
-    // An owner that does not wait for `ready` learns of a failure by `onEnd`.
+    // No unhandled rejection: an owner that ignores `ready` learns of a failure by `onEnd`.
     this.ready.catch(() => {})
   }
 
@@ -111,12 +106,12 @@ export class MirrorDriver {
     return this.core.bytes
   }
 
-  /** Passes cells of an earlier copy to the sink. Call it before `start`. */
+  /** Passes cells from a saved copy of the mirror to the sink. Call it before `start`. */
   restore(cells: Buffer): void {
     this.apply(() => this.core.restore(cells))
   }
 
-  /** @param restored Given if `restore` has had a whole copy: its age, and the nodes' time now. */
+  /** @param restored After `restore` of a whole copy: the copy's age, and the nodes' time now. */
   start(restored?: { readonly staleMs: number; readonly wallMs: number | undefined }): void {
     if (restored !== undefined) {
       const { staleMs, wallMs } = restored
@@ -132,22 +127,22 @@ export class MirrorDriver {
   }
 
   /**
-   * Makes the mirror prove sooner than usual that it has every write that is acknowledged by now.
-   * The sink learns of that by the state of a batch.
+   * Asks the mirror to become current up to now, without waiting for the watch's next regular
+   * event. The sink sees the result as `currentMs` in a later `flush`.
    */
   catchUp(): void {
     this.hurry.wantedMs = this.nowMs()
     this.requestCatchUp()
   }
 
-  /** Whether a version may be newer than the last one that the mirror has had of its key. */
+  /** Whether `cell` may be newer than the last version of its key that the mirror has seen. */
   lacks(cell: Buffer): boolean {
     return this.core.lacks(cell)
   }
 
   /**
-   * Has keys of the source read, whose changes the watch may not report. The sink has the answers
-   * once it is current up to a later time than this call's.
+   * Rereads keys from the source, for changes that the watch may not report. The sink has the
+   * results once its `currentMs` is later than this call.
    */
   reread(keys: readonly Buffer[]): void {
     for (const key of keys) this.core.reread(key, this.nowMs())
@@ -166,7 +161,7 @@ export class MirrorDriver {
     this.options.onEnd?.(error)
   }
 
-  /** Calls of `catchUp` that come while the source is being asked share the next request. */
+  /** Hurries the watch. `catchUp` calls that come during a request share the next request. */
   private requestCatchUp(): void {
     const { core, hurry, sleepers } = this
     if (this.state.currentMs >= hurry.wantedMs || this.error !== undefined) return
@@ -205,7 +200,7 @@ export class MirrorDriver {
     }
   }
 
-  /** Follows one watch. It returns if the source is a mirror, and must send its values again. */
+  /** Follows one watch. Returns early if the source is a mirror and must resend all values. */
   private async watch(signal: AbortSignal, onAlive: () => void): Promise<void> {
     const { core, source } = this
     const watch = source.watch(signal)
@@ -287,7 +282,7 @@ export class MirrorDriver {
     }
   }
 
-  /** Changes the core. An error of the sink, or too much data, ends the mirror. */
+  /** Runs `change` on the core. An error from the sink, or too much data, ends the mirror. */
   private apply(change: () => void): void {
     if (this.error !== undefined) return
     try {
@@ -298,7 +293,7 @@ export class MirrorDriver {
     }
   }
 
-  /** Ends a batch. It never fails. */
+  /** Ends a batch: passes the new state to the sink. Never rejects; an error ends the mirror. */
   private flush(): Promise<void> {
     this.flushed = this.flushed
       .then(async () => {
@@ -317,7 +312,7 @@ export class MirrorDriver {
 
   private armExpiry(): void {
     const nowMs = this.nowMs()
-    // Timers cannot wait for months.
+    // Cap the delay: an expiry may be months away, which is too long for a timer.
     const dueMs = Math.min(this.core.entries.dueMs, nowMs + SLEEP_MS_MAX)
     if (this.expiry !== undefined && this.expiry.dueMs <= dueMs + TICK_MS) return
     this.expiry?.timer.cancel()

@@ -3,27 +3,27 @@ import type { DiskFile } from '@cassiopeia/env'
 import { packedCellsFault } from '@cassiopeia/protocol'
 
 /**
- * The file of a mirror. Numbers are big-endian.
+ * The format of a mirror's file. Numbers are big-endian.
  *
  *   head     a line of JSON: {"cassiopeiaMirror":1,"subject":…,"entries":N}
  *   blocks   u32 length, then whole cells; a length of 0 ends them
  *   digest   SHA-256 of all bytes before it
  *   marks    f64 `currentWallMs`, f64 `skewMs`, 8 bytes of SHA-256 of the digest and these two
  *
- * Everything up to the first mark is written before the file gets its name. Later marks are
- * appended while the copy stays the same. The last intact one counts.
+ * A mark records how fresh the copy is. The file is renamed into place after its first mark. While
+ * the data does not change, further marks are appended. The last intact mark counts.
  */
 const FORMAT = 1
 const DIGEST_BYTES = 32
 const MARK_BYTES = 24
-/** A block is encoded and hashed without a pause, which takes about a millisecond. */
+/** A block is encoded and hashed synchronously. At this size that takes about a millisecond. */
 const BLOCK_BYTES = 256 * 1024
-/** A subject has a prefix of up to 65,535 bytes, in hexadecimal. */
+/** The head must fit a `subject` with a key prefix of up to 65,535 bytes, in hexadecimal. */
 const HEAD_BYTES_MAX = 256 * 1024
-/** A file is written anew before it has more marks than this. */
+/** A file that has this many marks is rewritten. */
 export const MARKS_MAX = 10_000
 
-/** How fresh a copy is, by this host's wall clock: no other clock outlasts the process. */
+/** How fresh a copy is, by this host's wall clock, the only clock that survives a restart. */
 export interface FreshnessMark {
   /** The copy has every write that was acknowledged before this time. */
   readonly currentWallMs: number
@@ -34,7 +34,7 @@ export interface FreshnessMark {
 /** A file that cannot be used. The message completes "the file is ignored: …". */
 export class UnusableFile extends Error {}
 
-/** Writes a copy, without a mark. @returns its digest. */
+/** Writes the head, the blocks and the digest, but no mark. Returns the digest. */
 export async function writeCopy(
   file: DiskFile,
   subject: string,
@@ -114,7 +114,7 @@ function checkHead(line: string, subject: string): void {
   try {
     head = JSON.parse(line)
   } catch {
-    // The next check reports it.
+    // `head` stays undefined, which the next check reports.
   }
   const format = head?.cassiopeiaMirror
   if (format === undefined) throw new UnusableFile('it does not begin like the file of a mirror')

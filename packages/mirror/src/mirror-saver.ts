@@ -20,7 +20,7 @@ interface FileSettings {
 
 /** The file as this process has last written it. */
 interface Saved {
-  /** It stays open, so that marks never go to a file that another process has put in its place. */
+  /** Kept open, so that marks never go to a file that another process put at the same path. */
   readonly file: DiskFile
   readonly digest: Buffer
   readonly version: number
@@ -31,7 +31,7 @@ interface Saved {
 const SAVE_MS = 1_000
 const MARK_MS = 10_000
 const RETRY_MS = 10_000
-/** The pause after writing the file is at least this many times as long as the writing. */
+/** The pause after a save is at least this many times as long as the save took. */
 const PAUSE_FACTOR = 5
 
 /**
@@ -105,7 +105,7 @@ export class MirrorSaver {
     }
   }
 
-  /** Writes the file if the copy has changed, else a mark. @returns false after a failure. */
+  /** Rewrites the file if the data has changed, else appends a mark. False after a failure. */
   private async save(markEveryMs: number): Promise<boolean> {
     const { saved, store } = this
     if (!store.state.isComplete) return true
@@ -131,7 +131,7 @@ export class MirrorSaver {
     const { disk, path, subject } = this.settings
     const directory = /^(.*)[/\\]/.exec(path)?.[1] ?? '.'
     const draft = `${path}.new`
-    // Strings do not change, so this list stays a snapshot while it is written.
+    // Strings are immutable, so this array is a consistent snapshot while it is written.
     const cells = [...this.store.cells.values()]
     const { version } = this.store
     const mark = this.mark()

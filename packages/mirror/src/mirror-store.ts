@@ -5,8 +5,8 @@ import { type MirrorSink, type MirrorState, NEVER, type Removal } from './ports'
 /** The sink that keeps the values, and notifies its readers of changed keys. */
 export class MirrorStore implements MirrorSink {
   /**
-   * The cells by the names of their keys. They are strings with one character for each byte: a
-   * small Buffer takes 100 bytes more, and keeps its whole pool alive.
+   * The cells by key name. Cells are latin1 strings, because a small Buffer takes 100 bytes more
+   * and keeps its whole pool slab alive.
    */
   readonly cells = new KeyMap<string>()
   state: MirrorState = { isComplete: false, currentMs: NEVER }

@@ -13,10 +13,7 @@ export interface MirrorOptions extends Partial<DriverOptions> {
     | {
         readonly disk: Disk
         readonly path: string
-        /**
-         * Says which keys the mirror has, such as its prefix. A file with another subject is
-         * ignored.
-         */
+        /** Names what is mirrored, such as the prefix. A file with another subject is ignored. */
         readonly subject: string
       }
     | undefined
@@ -26,7 +23,7 @@ export interface MirrorOptions extends Partial<DriverOptions> {
 
 /** A mirror that keeps its values, as cells. It starts immediately, and runs until `close`. */
 export class Mirror {
-  /** @see MirrorDriver.ready */
+  /** Resolves when the mirror first has all keys. Rejects if the mirror ends before that. */
   readonly ready: Promise<void>
   private readonly store: MirrorStore
   private readonly driver: MirrorDriver
@@ -56,7 +53,7 @@ export class Mirror {
     return this.store.cells.size
   }
 
-  /** Whether the mirror has had all keys at some time. */
+  /** Whether the initial load has finished, from the source or from the file. */
   get isComplete(): boolean {
     return this.store.state.isComplete
   }
@@ -104,7 +101,7 @@ export class Mirror {
     return this.store.read(prefix)
   }
 
-  /** Makes `staleMs` fall sooner than usual. */
+  /** Asks the mirror to become current up to now, so that `staleMs` falls sooner. */
   catchUp(): void {
     this.driver.catchUp()
   }

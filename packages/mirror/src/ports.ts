@@ -1,6 +1,6 @@
 import type { Clock, Timers } from '@cassiopeia/env'
 
-/** Times in this package are those of the mirror's monotonic clock, unless they are named wall. */
+/** Times in this package are on the mirror's monotonic clock, unless their name has "wall". */
 export interface MirrorPorts {
   readonly clock: Clock
   readonly timers: Timers
@@ -9,16 +9,16 @@ export interface MirrorPorts {
 /** The time before all others: nothing is known to be current. */
 export const NEVER = Number.NEGATIVE_INFINITY
 
-/** Where a mirror gets its keys. Versions are cells as users see them, without SERIAL records. */
+/** Where a mirror gets its data. Cells are as users see them, without internal SERIAL records. */
 export interface MirrorSource {
   /** Begins to follow changes, until `signal` fires. */
   watch(signal: AbortSignal): SourceWatch
   /**
-   * Absent if the source is another mirror. Its watch then sends 'begin', all values and 'ready',
-   * and the mirror trusts it instead of comparing stamps.
+   * Absent if the source is another mirror. The watch then sends 'begin', all values and 'ready',
+   * and the mirror trusts those values instead of comparing stamps.
    */
   readonly reads?: SourceReads
-  /** Whether CASSIO_UNAUTHORIZED may pass, so that it does not end the mirror. Default: no. */
+  /** Whether CASSIO_UNAUTHORIZED is temporary, and must not end the mirror. Default: false. */
   expectsLogin?(): boolean
 }
 
@@ -36,14 +36,14 @@ export interface SourceWatch {
 }
 
 export interface SourceReads {
-  /** Scans the prefix at QUORUM. Each page has cells, one after the other. */
+  /** Scans the prefix at QUORUM. Each page is a buffer of concatenated cells. */
   scan(signal: AbortSignal): AsyncIterable<Buffer>
-  /** Reads a key at QUORUM. @returns undefined if it has no value, or may not be read. */
+  /** Reads a key at QUORUM. @returns undefined if it has no value, or access to it is denied. */
   get(key: Buffer, signal: AbortSignal): Promise<Buffer | undefined>
 }
 
 export interface SourceEvent {
-  /** The new versions, including tombstones, one after the other. */
+  /** The new versions, including tombstones, as concatenated cells. */
   readonly cells: Buffer
   /** One `ChangeMark` byte for each cell. */
   readonly marks?: Buffer | undefined
@@ -63,28 +63,29 @@ export interface Removal {
 }
 
 export interface MirrorState {
-  /** Whether the mirror has had all keys at some time. */
+  /** Whether the initial load has finished. */
   readonly isComplete: boolean
   /** The mirror has every write that was acknowledged before this time. May be -Infinity. */
   readonly currentMs: number
 }
 
 /**
- * Gets the differences: no version twice, and no removal of a key that it does not have. Keys are
- * given by their names (`nameOfKey`). If a method throws, the mirror fails with that error.
+ * Receives a mirror's changes: never the same version twice, and never the removal of an absent
+ * key. Keys are passed as names (`nameOfKey`). If a method throws, the mirror fails with that
+ * error.
  */
 export interface MirrorSink {
   /** @param cell Valid only during the call. */
   put(name: string, cell: Buffer): void
   remove(name: string, removal: Removal): void
   /**
-   * Ends a batch of changes. `state` holds once they are applied. While the promise is pending, the
-   * mirror fetches nothing more, although changes that were on their way may still come.
+   * Ends a batch of changes. `state` describes the sink after the batch. While the promise is
+   * pending, the mirror fetches nothing more, but changes already in flight may still arrive.
    */
   flush(state: MirrorState): void | Promise<void>
 }
 
-/** A key as a string with one character for each byte, which a Map can hold. */
+/** Returns a key's name: the key as a latin1 string, which can be the key of a Map. */
 export function nameOfKey(key: Buffer): string {
   return key.toString('latin1')
 }

@@ -20,29 +20,29 @@ export interface PresentOptions {
   readonly prefix?: Buffer | undefined
   /** Formats an event. Default: a line of JSON. */
   readonly line?: ((event: string, data: object) => string) | undefined
-  /** Converts a value for `line`. Default: the notation of exports, which loses nothing. */
+  /** Converts a value for `line`. Default: the lossless notation that exports use. */
   readonly value?: ((kind: ValueKind, bytes: Buffer) => unknown) | undefined
   /**
-   * When the request arrived, by the monotonic clock. Followers take the time between their request
-   * and this moment for a delay of every line. Default: when the stream begins.
+   * When the request arrived, by the monotonic clock. `elapsedMs` counts from here, so a later time
+   * makes every line seem staler to the receiver. Default: when the stream begins.
    */
   readonly askedMs?: number | undefined
   /** Ends the stream. */
   readonly signal: AbortSignal
 }
 
-/** A heartbeat is sent at this interval, also between changes. */
+/** A heartbeat is sent at this interval, even while changes flow. */
 const HEARTBEAT_MS = 2_000
-/** The approximate size of one piece of text. */
+/** The approximate size of each string that the stream yields. */
 const PIECE_CHARACTERS = 64 * 1024
 
 const jsonLine = (event: string, data: object) => `${JSON.stringify({ event, ...data })}\n`
 
 /**
- * Turns a mirror into the body of an answer to `GET /v1/watch?values=present`: 'begin', all values,
- * 'ready', then changes and heartbeats. It yields nothing before the mirror is complete. Ask for
- * the next piece only when the connection has taken the last: a slow reader then gets the latest
- * value of each key, and costs little memory.
+ * Turns a mirror into the response body of `GET /v1/watch?values=present`: 'begin', all values,
+ * 'ready', then changes and heartbeats. Yields nothing until the mirror is complete. Pull the next
+ * piece only when the connection has accepted the previous piece. A slow client then gets the
+ * latest value of each key, and costs little memory.
  * @throws the error with which the mirror has ended.
  */
 export async function* presentStream(
@@ -71,7 +71,7 @@ export async function* presentStream(
     while (!signal.aborted) {
       let text = ''
       if (mirror.isComplete && lastSent === undefined) text = dated('begin')
-      // A mirror that has changed to a staler source says so before its keys go back.
+      // After a switch to a staler source, report the staleness before sending older values.
       else if (lastSent !== undefined && reader.currentMs < lastSent.currentMs)
         text = dated('heartbeat')
       while (text.length < PIECE_CHARACTERS) {
@@ -107,7 +107,7 @@ function dataOf(
   }
   const { cell } = change
   const expiresAtMs = cellExpiryMs(cell, 0)
-  // The line of an omitted collection keeps its value, because followers copy that.
+  // A placeholder for an omitted collection keeps `value`, which downstream mirrors copy.
   const collection = omittedIn(cellKind(cell, 0), cellValue(cell, 0))
   return {
     key: keyNotation(withoutKeyspace(cellKey(cell, 0))),

@@ -13,7 +13,6 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 
-/** A line of a `values=present` stream. */
 export type StreamLine =
   | { readonly event: 'change'; readonly cell: Buffer }
   | {
@@ -25,12 +24,12 @@ export type StreamLine =
     }
 
 const HEAD_BYTES_MAX = 16 * 1024
-/** JSON may need six characters for each byte of a value of 16 MiB. */
+/** Fits a value of 16 MiB, for which JSON may need six characters per byte. */
 const LINE_BYTES_MAX = 100 * 1024 * 1024
 const NO_BYTES: Buffer = Buffer.alloc(0)
 const NEWLINE = 10
 
-/** Parses the HTTP answer to `GET /v1/watch?values=present`, as its bytes arrive. Pure. */
+/** Parses the HTTP response to `GET /v1/watch?values=present`, as its bytes arrive. Pure. */
 export class StreamDecoder {
   /** The HTTP headers or the chunk-size line, as far as they have been read. */
   private framing = ''
@@ -43,10 +42,10 @@ export class StreamDecoder {
   private hasBegun = false
 
   /**
-   * @param bytes They are copied.
-   * @param onLine Called for each line that is complete now.
-   * @throws CassioError: the one that the sender reports; CASSIO_PROTOCOL for a malformed answer;
-   *   CASSIO_CONNECTION at the end of the answer.
+   * @param bytes They are copied, so the caller may reuse the buffer.
+   * @param onLine Called for each line that these bytes complete.
+   * @throws CassioError: the error that the sender reports; CASSIO_PROTOCOL for a malformed
+   * response; CASSIO_CONNECTION at the end of the response.
    */
   push(bytes: Buffer, onLine: (line: StreamLine) => void): void {
     for (let at = 0; at < bytes.length; ) {
@@ -64,7 +63,7 @@ export class StreamDecoder {
     }
   }
 
-  /** @returns the error that stands for the end of the answer. */
+  /** Returns the error to report when the response ends. A healthy stream never ends. */
   end(): CassioError {
     const { status } = this
     if (status === undefined || status === 200) {
@@ -101,7 +100,7 @@ export class StreamDecoder {
 
   private split(body: Buffer, onLine: (line: StreamLine) => void): void {
     let from = 0
-    // The body of an error is one document, whatever its lines.
+    // The body of an error response is one JSON document, so it is not split into lines.
     const next = () => (this.status === 200 ? body.indexOf(NEWLINE, from) : -1)
     for (let end = next(); end >= 0; end = next()) {
       const text = Buffer.concat([...this.parts, body.subarray(from, end)]).toString()
@@ -150,7 +149,7 @@ function cellOf({ key: given, value, stamp = 0, deleted, expired, expiresAtMs }:
   const { kind, bytes } = isDeleted
     ? { kind: ValueKind.bytes, bytes: NO_BYTES }
     : readValueNotation(value)
-  // Any expiry marks a tombstone as that of an expired value.
+  // A tombstone with any nonzero expiry means that the value expired, and was not deleted.
   const expiryMs = isDeleted ? Number(expired === true) : Number(expiresAtMs ?? 0)
   const flags = (isDeleted ? CellFlag.tombstone : 0) | (expiryMs > 0 ? CellFlag.expires : 0)
   const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))

@@ -18,16 +18,14 @@ import {
 import { StreamDecoder, type StreamLine } from './stream-decoder'
 
 export interface StreamSourceOptions {
-  /**
-   * Agents, relays or nodes, as HOST:PORT. One is chosen at random; the next follows if it fails.
-   */
+  /** The senders (agents, relays or nodes) as HOST:PORT, tried in turn from a random start. */
   readonly addresses: readonly string[]
   readonly prefix: Buffer
   /** Returns how to encrypt a connection. Default: not at all. */
   readonly tlsFor?: ((target: Address) => DialTls | undefined) | undefined
   /** Sent as a bearer token, and only over TLS. */
   readonly token?: string | undefined
-  /** How stale the mirror is now. A source that is much staler would set its keys back. */
+  /** How stale our mirror is now. A much staler sender is refused: it would roll keys back. */
   readonly staleMs: () => number
 }
 
@@ -35,15 +33,15 @@ type StreamPorts = MirrorPorts & { readonly network: Network; readonly random: R
 
 /** A sender that is silent for this long has missed several heartbeats, and counts as lost. */
 const SILENCE_MS = 8_000
-/** The first answer of a node comes after it has scanned the prefix. */
+/** The timeout for the first line is longer, because a node first scans the prefix. */
 const FIRST_SILENCE_MS = 30_000
 /** A sender is refused if it is staler than the mirror by more than this. */
 const SETBACK_MS_MAX = 10_000
 /** If there are other senders, the mirror switches away from one that is this stale. */
 const STALE_MS_MAX = 20_000
-/** The connection is paused while more than this waits for the mirror. */
+/** The connection is paused while more than this many received bytes await the mirror. */
 const WAITING_BYTES_MAX = 1024 * 1024
-/** How fast the estimate of the sender's clock may catch up with a difference in rate. */
+/** How fast `originMs` may move forward, in ms per ms, to make up for clock drift. */
 const DRIFT = 0.001
 
 /** A source that follows another mirror by `GET /v1/watch?values=present`. */
@@ -59,8 +57,9 @@ export function streamSource(ports: StreamPorts, options: StreamSourceOptions): 
 }
 
 /**
- * One request. Its lines may wait in buffers for long, so their time of arrival does not say how
- * fresh they are. Instead each says how long after the request it was made.
+ * One streaming request. A line may wait in buffers for a long time, so its arrival time does not
+ * show how fresh it is. Instead each line's `elapsedMs` says how long after the request it was
+ * sent.
  */
 class StreamWatch implements SourceWatch {
   private readonly connection: Connection
@@ -71,7 +70,7 @@ class StreamWatch implements SourceWatch {
   private isReady = false
   private error: Error | undefined
   private wake: (() => void) | undefined
-  /** A time at which the sender had not yet begun to count `elapsedMs`. */
+  /** A lower bound, on our clock, for the moment from which the sender counts `elapsedMs`. */
   private originMs: number
   /** The round trip of the request, and the last `elapsedMs`. Undefined before 'begin'. */
   private timing: { readonly tripMs: number; elapsedMs: number } | undefined
@@ -160,14 +159,15 @@ class StreamWatch implements SourceWatch {
   private isTooStale(event: string, staleMs: number): boolean {
     const isCutOff = staleMs > STALE_MS_MAX && this.options.addresses.length > 1
     if (event !== 'begin') return isCutOff && event === 'heartbeat' && this.isReady
-    // While all senders are cut off, the mirror must not fetch the same values from each in turn.
+    // A cut-off sender must be clearly fresher than we are. Otherwise, while all senders are cut
+    // off, the mirror would fetch the same values from each in turn.
     return staleMs > this.options.staleMs() + (isCutOff ? -SETBACK_MS_MAX : SETBACK_MS_MAX)
   }
 
   /**
-   * Returns the earliest time at which the sender may have written a line. Over days, two clocks
-   * drift apart by seconds. So the origin creeps forward, as long as that leaves a round trip for
-   * the line's transit.
+   * Returns the earliest time, on our clock, at which the sender may have written a line. Over
+   * days, two clocks drift apart by seconds. So `originMs` creeps forward, but always leaves one
+   * round trip between the result and the line's arrival.
    */
   private earliestSentMs(elapsedMs: number): number {
     const latestMs = this.ports.clock.monotonicMs() - elapsedMs

@@ -33,8 +33,8 @@ export function balance(table: PlacementTable, members: readonly PlacementMember
 }
 
 /**
- * How much data a change moves, counted in replicas of a partition: the pairs of partition and
- * member that are in the table after the change and not before it.
+ * How much data a change moves, in partition replicas: the number of (partition, member) pairs that
+ * are in the table after the change but not before it.
  * @param before `undefined` when the cluster is founded.
  */
 export function movement(before: Holdings | undefined, after: PlacementTable): number {
@@ -52,22 +52,22 @@ export function movement(before: Holdings | undefined, after: PlacementTable): n
 }
 
 /**
- * The least data that a change to these members must move. No table gains fewer replicas than this,
- * provided that it follows the rack rule, that joining members get their fair share (rounded down),
- * and that all others are within 3 % of theirs (or within rounding).
+ * A lower bound for `movement`. It holds for every table that follows the rack rule
+ * (`rack-rule.ts`), gives joining members their fair share (rounded down), and keeps all other
+ * members within 3 % of their fair share (or within rounding).
  *
- * Three things force replicas to move, and the largest of them is the bound:
+ * Three things force replicas to move, and the bound is the largest of the three:
  *
- * - what members lack: a joining one all of its fair share, another one the difference to 0.97
- *   times its share;
- * - all slots must be filled, while a member keeps at most what it has, and at most 1.03 times its
- *   fair share: so what leaving members held must go elsewhere;
- * - a partition keeps no more replicas in a rack than the rack rule allows, and must gain the ones
- *   that it then lacks.
+ * - Members must receive what they lack: a joining member up to its fair share, any other member up
+ *   to 0.97 times its share.
+ * - All slots must be filled, but a member keeps at most what it has, and at most 1.03 times its
+ *   fair share. So the replicas of leaving members must go elsewhere.
+ * - A partition keeps no more replicas in a rack than the rack rule allows, and must replace the
+ *   replicas that it loses.
  *
  * Where racks limit the choice, or in very small clusters, the true minimum may be higher than this
- * bound. `nextPlacement` can move slightly less than it when racks keep a joining member up to 3 %
- * below its share.
+ * bound. `nextPlacement` can move slightly less than the bound when racks keep a joining member up
+ * to 3 % below its share.
  * @param before `undefined` when the cluster is founded.
  */
 export function minimumMovement(

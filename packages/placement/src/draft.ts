@@ -3,25 +3,25 @@ import { PlacementTable } from './placement-table'
 import { HOLE } from './placement-table-codec'
 import type { Layout } from './rack-rule'
 
-/** Limits the holders of each partition. Both tables have the members of the layout. */
+/** Limits which members may hold each partition. Both tables use the layout's member indexes. */
 export interface Bounds {
-  /** These holders must be among them. */
+  /** A partition must keep all its holders in this table. */
   readonly inner?: PlacementTable | undefined
-  /** Only these holders may be among them. */
+  /** A partition may only have holders that it has in this table. */
   readonly outer?: PlacementTable | undefined
 }
 
 /**
- * A table while it is being changed. It knows which members held each partition before the change,
- * which replacements the rack rule allows, and each member's load. Members are indexes into the
- * layout. In the slots of a partition the replicas come first, then the holes.
+ * A placement table under construction. It knows which members held each partition before the
+ * change, which replacements the rack rule allows, and each member's load. A member is an index
+ * into `layout.members`. A partition's slots hold its replicas first, then holes (empty slots).
  */
 export class Draft {
   readonly slots: Uint16Array
-  /** How many slots a partition has during the change: enough for the table before it, too. */
+  /** The slots per partition during the change. It is wide enough for the old table too. */
   readonly width: number
   readonly loads: Uint32Array
-  /** Whether a member should get its whole share, because it is new or had not got it yet. */
+  /** Per member: whether it is still joining, and so should get its whole fair share. */
   readonly isNew: readonly boolean[]
   /** The slots before the change, with the layout's indexes; HOLE for members that have left. */
   private readonly before: Uint16Array
@@ -31,7 +31,7 @@ export class Draft {
   constructor(
     readonly layout: Layout,
     before: Holdings | undefined,
-    /** The fair share of each member, which shows how full it is. */
+    /** Each member's fair share, in partitions. Fullness is load divided by share. */
     readonly shares: readonly number[],
     private readonly bounds: Bounds = {},
   ) {
@@ -83,7 +83,7 @@ export class Draft {
     return -1
   }
 
-  /** Whether a member held a partition before the change. Giving it back moves no data. */
+  /** Whether a member held a partition before the change, so that assigning it moves no data. */
   heldBefore(partition: number, member: number): boolean {
     for (let i = 0; i < this.slotsBefore; i++) {
       if (this.before[partition * this.slotsBefore + i] === member) return true
@@ -112,7 +112,7 @@ export class Draft {
     return this.lacking(counts) <= replicas - placed - 1
   }
 
-  /** Whether a member may replace the one in a slot. */
+  /** Whether `member` may replace the current holder of a slot. */
   mayReplace(partition: number, slot: number, member: number): boolean {
     if (!this.isAllowed(partition, member)) return false
     if (this.isPinned(partition, this.member(partition, slot))) return false
@@ -145,9 +145,9 @@ export class Draft {
   }
 
   /**
-   * Drops the replicas that the rack rule does not allow to stay: first those that exceed a rack's
-   * maximum, then those that exceed the number of replicas or take the place that another rack
-   * needs. Where there is a choice, the fullest member loses its replica.
+   * Drops the replicas that the rack rule forbids. First go replicas beyond a rack's maximum. Then
+   * go replicas beyond the replication factor, or in a slot that another rack needs for its
+   * minimum. Where there is a choice, the fullest member loses its replica.
    */
   dropMisplaced(): void {
     const { partitionCount, rackOf, rackLeast, rackMost, replicas } = this.layout
@@ -194,7 +194,7 @@ export class Draft {
     return inner !== undefined && holds(inner, partition, member)
   }
 
-  /** Removes the fullest of the members that fit. The last replica moves to its slot. */
+  /** Removes and returns the fullest holder that `fits`. The last replica moves to its slot. */
   private dropFullest(partition: number, fits: (member: number) => boolean): number {
     let fullest = -1
     const last = this.placed(partition) - 1
@@ -217,7 +217,7 @@ export class Draft {
     return fullnessA !== fullnessB ? fullnessA > fullnessB : a < b
   }
 
-  /** How many replicas of a partition each rack has. The next call uses the same array. */
+  /** Counts a partition's replicas in each rack. The next call overwrites the result. */
   private countRacks(partition: number): Uint8Array {
     const counts = this.rackCounts.fill(0)
     for (let slot = 0; slot < this.width; slot++) {
@@ -228,7 +228,7 @@ export class Draft {
     return counts
   }
 
-  /** How many replicas are missing in racks that hold fewer than they must. */
+  /** How many more replicas are needed to bring every rack to its minimum. */
   private lacking(counts: Uint8Array): number {
     let lacking = 0
     for (let rack = 0; rack < counts.length; rack++) {
@@ -239,7 +239,7 @@ export class Draft {
   }
 }
 
-/** The holders before the change, as indexes of a layout, with holes for members that have left. */
+/** The slots before the change, in the layout's indexes. Members that left become holes. */
 function survivors(layout: Layout, before: Holdings): Uint16Array {
   const indexes = new Map(layout.members.map(({ id }, i) => [id, i]))
   const toLayout = before.memberIds.map((id) => indexes.get(id) ?? HOLE)

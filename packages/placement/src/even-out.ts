@@ -3,14 +3,14 @@ import { leastFor, mostFor } from './fair-share'
 import { HOLE } from './placement-table-codec'
 
 /**
- * Brings members closer to their quotas by chains of moves: a member above its quota gives a
- * partition to a second one, which gives another partition to a third, until a member below its
- * quota is reached. A chain can succeed where the rack rule, or partitions that both ends already
- * hold, rule out a single move.
+ * Brings members closer to their quotas (their fair shares in whole partitions) by chains of moves.
+ * A member above its quota gives a partition to a second member, which gives another partition to a
+ * third, and so on up to a member below its quota. A chain can succeed where a single move is
+ * impossible, because of the rack rule or because both ends already hold the partition.
  *
- * Passing on a replica that this same change has placed moves no additional data. So chains of only
- * such steps are used as long as they help. Chains that move more data are used only for members
- * that are farther from their fair share than allowed, and the cheapest comes first.
+ * Passing on a replica that this same change has placed is free: it moves no additional data. So
+ * free chains are used as long as they help. Chains that move more data are used only for members
+ * that are too far from their fair share (`BALANCE_SLACK`), the cheapest chain first.
  */
 export function evenOut(draft: Draft, quotas: Uint32Array): void {
   const { loads, shares } = draft
@@ -24,7 +24,7 @@ export function evenOut(draft: Draft, quotas: Uint32Array): void {
   runChains(draft, isOver, isFarUnder, Number.POSITIVE_INFINITY)
 }
 
-/** Runs chains one after the other while there is one that costs at most `costMax`. */
+/** Applies chains one after the other, until none is left that costs at most `costMax`. */
 function runChains(
   draft: Draft,
   isSource: (member: number) => boolean,
@@ -34,15 +34,15 @@ function runChains(
   const memberIndexes = draft.layout.members.map((_, member) => member)
   if (!memberIndexes.some(isSource)) return
   const holdings = holdingsOf(draft, costMax)
-  // Each round brings free quota closer to a source, so this limit is never reached. It is there so
-  // that a bug cannot cause an endless loop.
+  // Each round brings spare quota closer to a source, so the loop ends before this limit. The limit
+  // only keeps a bug from looping forever.
   for (let round = 0; round < draft.slots.length; round++) {
     const sources = memberIndexes.filter(isSource)
     sources.sort((a, b) => (draft.isFuller(a, b) ? -1 : 1))
     const chain = cheapestChain(draft, holdings, sources, isTarget, costMax)
     if (chain.length === 0) return
-    // From the end, so that the table is valid after each step. If two steps concern the same
-    // partition, the later one may rule out the earlier one. Then the search starts again.
+    // Apply the steps last to first, so that the table is valid after each. If two steps concern
+    // the same partition, one may make the other illegal. Then the search starts again.
     for (let i = chain.length - 1; i >= 0; i--) {
       const { partition, from, to } = chain[i]!
       const slot = draft.slotOf(partition, from)
@@ -60,8 +60,8 @@ interface Step {
 }
 
 /**
- * The partitions of each member that chains of this cost can pass on. A partition stays in the list
- * when the member gives it away.
+ * Lists, for each member, the partitions that it can pass on at a cost of at most `costMax`. The
+ * lists go stale: a partition stays listed after the member has given it away.
  */
 function holdingsOf(draft: Draft, costMax: number): number[][] {
   const holdings: number[][] = draft.layout.members.map(() => [])
@@ -96,7 +96,7 @@ function cheapestChain(
 
   for (let distance = 0; frontier.length > 0 && distance <= costMax; distance++) {
     const farther: number[] = []
-    // The list grows while it is iterated, because steps without cost stay at the same distance.
+    // `frontier` grows during this loop, because free steps stay at the same distance.
     for (const from of frontier) {
       if (expanded.has(from) || costs[from] !== distance) continue
       expanded.add(from)

@@ -2,15 +2,10 @@ import { sum } from '@cassiopeia/protocol'
 import type { PlacementMember, PlacementOptions } from './member'
 import { type Layout, layoutOf } from './rack-rule'
 
-/**
- * How far a member may be from its fair share, as a fraction of that share, before data is moved
- * for this reason alone.
- */
+/** How far a member's load may be from its fair share, as a fraction, before data is moved. */
 export const BALANCE_SLACK = 0.03
 
-/**
- * A share this close to a whole number of partitions is that number; the difference is rounding.
- */
+/** A share this close to a whole number counts as that number: the rest is rounding error. */
 const ROUNDING = 1e-6
 
 /**
@@ -33,7 +28,7 @@ export function fairShares(
   return members.map(({ id }) => byId.get(id)!)
 }
 
-/** The fair shares in the order of the layout: see {@link fairShares}. */
+/** Like {@link fairShares}, in the order of `layout.members`. */
 export function sharesOf(layout: Layout): number[] {
   const { members, partitionCount, racks, rackLeast, rackMost } = layout
   const memberShare = (member: number, level: number) =>
@@ -44,8 +39,8 @@ export function sharesOf(layout: Layout): number[] {
     return Math.min(Math.max(unbound, least), rackMost[rack]! * partitionCount)
   }
 
-  // First find one level (partitions per unit of weight) for all racks that are not at a limit,
-  // then one within each rack.
+  // A level is a number of partitions per unit of weight. First find the common level of all racks
+  // that are not at a limit. Then find a level within each rack.
   const total = partitionCount * layout.replicas
   const level = levelAt(total, partitionCount, (at) => sum(racks.map((_, i) => rackShare(i, at))))
   const shares: number[] = new Array(members.length).fill(0)
@@ -72,10 +67,10 @@ export function leastFor(share: number): number {
 }
 
 /**
- * The whole number of partitions that each member should hold: its fair share, rounded up or down
- * so that the sum fills the table. What is left after rounding down goes first to members that
- * already hold more than that, so that nothing moves only because of rounding, then to those with
- * the largest fractions.
+ * Returns each member's quota: its fair share, rounded to whole partitions so that the quotas fill
+ * the table. All shares are rounded down first. The leftover partitions go to members that already
+ * hold more than their rounded share, so that rounding alone moves no data, and then to the members
+ * with the largest fractions.
  * @param held How many partitions each member holds before the change.
  */
 export function quotasOf(
@@ -104,7 +99,7 @@ export function quotasOf(
   return quotas
 }
 
-/** Finds the smallest level at which `sumAt`, which never falls, reaches `total`, by bisection. */
+/** Bisects for the smallest level at which `sumAt`, a monotonic function, reaches `total`. */
 function levelAt(total: number, most: number, sumAt: (level: number) => number): number {
   let below = 0
   let reaches = most
@@ -121,10 +116,7 @@ function wholeIfNear(share: number): number {
   return Math.abs(share - whole) < ROUNDING ? whole : share
 }
 
-/**
- * Rounds shares up or down to whole numbers whose sum is `total`. The sum of the shares must be
- * close to it.
- */
+/** Rounds shares to whole numbers that sum to `total`. The shares must sum to about `total`. */
 function roundTo(total: number, shares: readonly number[], held: readonly number[]): number[] {
   const rounded = shares.map((share) => Math.floor(share))
   const fraction = (i: number) => shares[i]! - rounded[i]!

@@ -6,18 +6,15 @@ export interface Holdings {
   readonly partitionBits: number
   /** How many slots a partition has. */
   readonly replicationFactor: number
-  /** Each id once. */
+  /** The members' ids, without duplicates. */
   readonly memberIds: readonly string[]
-  /** The members that have not got their whole share yet, whatever they hold. Absent: none. */
+  /** Members that are still joining: they may hold data, but not their whole share yet. */
   readonly newcomers?: ReadonlySet<string>
   /** @returns the index in `memberIds` of the replica in a slot, or −1 for a hole. */
   replica(partition: number, slot: number): number
 }
 
-/**
- * Returns a test for members that should get their whole share: new ones, and those that had not
- * got it yet.
- */
+/** Returns a test for joining members: those unknown to `before`, and its `newcomers`. */
 export function newcomersTo(before: Holdings | undefined): (id: string) => boolean {
   const knownIds = new Set(before?.memberIds)
   return (id) => !knownIds.has(id) || before?.newcomers?.has(id) === true

@@ -1,7 +1,11 @@
 /**
- * Where data is stored: key → vector → partition → replicas. Pure. It uses only operations with
- * exactly defined results in IEEE 754, so that every node and every version computes the same
- * answer. docs/internals/placement.md explains it.
+ * Decides which nodes store a key: key → vector → partition → replicas. `vector` hashes a key to a
+ * point in ten dimensions, and `partition` maps that point to a cell of a fixed grid.
+ * `placement-table` lists each partition's replicas, and `placement` computes the next table when
+ * members change. See docs/internals/placement.md.
+ *
+ * The code is pure, and uses only operations whose results IEEE 754 defines exactly, so that every
+ * node and every version computes the same answer.
  */
 export { type Balance, balance, minimumMovement, movement } from './balance'
 export { fairShares } from './fair-share'

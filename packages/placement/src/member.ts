@@ -1,10 +1,9 @@
 import { checkPartitionBits } from './partition'
 
-/** A node as the placement sees it. */
 export interface PlacementMember {
   /** 1 to 255 printable ASCII characters without spaces; in practice a UUID. */
   readonly id: string
-  /** Its share of the data relative to the others: an integer from 1 to 64. */
+  /** The member's share of the data relative to other members: an integer from 1 to 64. */
   readonly weight: number
   /**
    * The replicas of a partition are put in different racks where possible. Equal strings mean the
@@ -16,13 +15,13 @@ export interface PlacementMember {
 export interface PlacementOptions {
   /** How many replicas a partition has: 1 to 255. */
   readonly replicationFactor: number
-  /** The cluster has 2 to this power of partitions: 10 to 20, fixed for its whole life. */
+  /** The cluster has 2^`partitionBits` partitions. 10 to 20, fixed for the cluster's life. */
   readonly partitionBits: number
 }
 
 export const WEIGHT_MAX = 64
 export const REPLICATION_FACTOR_MAX = 255
-/** An index must fit in 16 bits, and one value is reserved for holes. */
+/** A member's index must fit in 16 bits, and 0xffff marks an empty slot. */
 export const MEMBERS_MAX = 0xfffe
 
 const MEMBER_ID = /^[\x21-\x7e]{1,255}$/

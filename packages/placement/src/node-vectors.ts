@@ -1,25 +1,25 @@
-// This is a file of its own so that the SDK's bundle lacks `fnv-plus`, which has 360 KB of tables.
+// A separate file, to keep `fnv-plus` and its 360 KB of tables out of the SDK's bundle.
 
 import { mix32 } from '@cassiopeia/protocol'
 import { fast1a64 } from 'fnv-plus'
 import { HIGH_WORD, KEY_LANES, normalise, SPREAD_A } from './vector'
 
-/** Bound here, because a call through another package's exports is slower outside the bundle. */
+/** A local alias: in unbundled code, a call through another package's exports is slower. */
 const mix = mix32
 
 /** How many unit vectors a node has for each unit of its weight. */
 export const VECTORS_PER_WEIGHT = 16
 
-/** A Gaussian random number is approximated by the sum of this many uniform ones (Irwin–Hall). */
 const DRAWS_PER_GAUSSIAN = 12
 
 /**
- * The unit vectors of a node: `weight × 16`, each drawn from a Gaussian distribution and
- * normalised, so that their directions are spread evenly over the sphere. They depend only on the
- * node's id. A higher weight adds vectors and keeps the first ones.
+ * Returns a node's `weight × 16` unit vectors. Where placement has a choice, a node gets the
+ * partitions whose vectors are closest to its own. Each vector is drawn from a Gaussian
+ * distribution and normalised, so the directions are spread evenly over the sphere. The vectors
+ * depend only on the node's id. A higher weight adds vectors and keeps the earlier ones.
  *
- * A Gaussian random number is approximated by the sum of twelve uniform ones minus six. That is
- * close enough, and additions are exact, while `Math.log` and `Math.cos` are not.
+ * A Gaussian number is approximated by the sum of twelve uniform numbers minus six (Irwin–Hall).
+ * That is close enough, and additions are exact, while `Math.log` and `Math.cos` are not.
  */
 export function nodeVectors(nodeId: string, weight: number): Float64Array[] {
   // The library returns 16 hexadecimal digits here, although its types say number.

@@ -13,12 +13,12 @@ import {
 } from '@cassiopeia/protocol'
 import { KEY_LANES, laneOrigin, laneStep, normalise } from './vector'
 
-/** Bound here, because a call through another package's exports is slower outside the bundle. */
+/** A local alias: in unbundled code, a call through another package's exports is slower. */
 const mix = mix32
-/** Colocated keys and those in keyspaces begin with this byte, which UTF-8 never uses. */
+/** Colocated keys and keys in keyspaces begin with this byte, which UTF-8 never uses. */
 const RESERVED_BYTE = 0xff
 
-/** One bit for each lane. */
+/** One partition bit for each lane, that is, for each coordinate of a key's vector. */
 export const PARTITION_BITS_MIN = KEY_LANES
 /** Two bits for each lane. */
 export const PARTITION_BITS_MAX = 2 * KEY_LANES
@@ -39,15 +39,16 @@ export function checkPartitionBits(partitionBits: number): void {
 }
 
 /**
- * The partition of a hashed key: the cell of the grid that contains its vector, computed lane by
- * lane. Use {@link partitionOfKey} if the key may be colocated, or in a keyspace.
+ * Returns the partition of a hashed key. The hash yields a vector of ten coordinates, or lanes
+ * (`vector.ts`), and the partition is the grid cell that contains this vector. Use {@link
+ * partitionOfKey} if the key may be colocated, or in a keyspace.
  *
  * Bit `i` of the partition (0 to 9) is the sign bit of lane `i`. Bit `10 + i` is the bit below that
- * sign, from lanes 0 to `partitionBits − 11` only. So a finer grid refines a coarser one: the low
+ * sign, from lanes 0 to `partitionBits − 11` only. So a finer grid refines a coarser grid: the low
  * bits are the same.
  *
  * This runs for each request. So it mixes only the high word of each lane, allocates nothing, and
- * relies on the cluster map for a `partitionBits` from 10 to 20.
+ * does not check `partitionBits`, which the cluster map keeps between 10 and 20.
  * @param hash The result of {@link keyHash}.
  */
 export function partitionOf(hash: number, partitionBits: number): number {
@@ -69,9 +70,9 @@ export function partitionOf(hash: number, partitionBits: number): number {
 }
 
 /**
- * The partition of any key: its keyspace's number × 2^`partitionBits`, plus its position in the
- * grid. A colocated key names the position. Others are hashed to it, without the keyspace's prefix,
- * and only by their hash tag if the keyspace has these.
+ * Returns the partition of any key: its keyspace's number × 2^`partitionBits`, plus its position in
+ * the grid. A colocated key contains its position. Any other key is hashed, without its keyspace
+ * prefix. In a keyspace with hash tags, only the key's `{tag}` is hashed, if it has one.
  */
 export function partitionOfKey(key: Uint8Array, partitionBits: number): number {
   return partitionOfKeyAt(key, 0, key.length, keyHash(key, 0, key.length), partitionBits)
@@ -104,8 +105,8 @@ export function positionHash(bytes: Uint8Array, from = 0, to: number = bytes.len
 }
 
 /**
- * The partitions in which keys with this prefix can lie, from `first` to below `end`: the block of
- * their keyspace, or a single one if the prefix contains a whole hash tag.
+ * Returns the partitions [`first`, `end`) that can hold keys with this prefix: all partitions of
+ * the keyspace, or a single partition if the prefix contains a whole hash tag.
  */
 export function partitionsOfPrefix(
   prefix: Uint8Array,

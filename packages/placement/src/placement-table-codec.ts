@@ -2,7 +2,7 @@ import { keyHash } from '@cassiopeia/protocol'
 import { checkReplicationFactor } from './member'
 import { checkPartitionBits } from './partition'
 
-// docs/internals/placement.md, "Encoded table", describes the layout. Little-endian.
+// The layout is in docs/internals/placement.md, "Encoded table". Numbers are little-endian.
 
 /** "CSPT" */
 const MAGIC = 0x54505343
@@ -17,7 +17,6 @@ const NARROW_HOLE = 0xff
 /** Marks a slot without a replica. */
 export const HOLE = 0xffff
 
-/** The fields that are encoded: the parameters of `PlacementTable`'s constructor. */
 export interface PlacementTableFields {
   readonly partitionBits: number
   readonly replicationFactor: number
@@ -45,7 +44,7 @@ export function encodePlacementTable(fields: PlacementTableFields): Uint8Array {
     for (let i = 0; i < id.length; i++) view.setUint8(at++, id.charCodeAt(i))
   }
   for (const member of assignment) {
-    // A hole has all bits set, so its low byte is the hole of the narrow form.
+    // `HOLE` has all bits set, so its low byte is `NARROW_HOLE`.
     if (width === 1) view.setUint8(at, member & NARROW_HOLE)
     else view.setUint16(at, member, true)
     at += width

@@ -4,11 +4,11 @@ import { decodePlacementTable, encodePlacementTable, HOLE } from './placement-ta
 
 /**
  * Which members hold which partition. The table is part of the cluster map, and only
- * `nextPlacement` makes a new one. Immutable.
+ * `nextPlacement` makes a new table. Immutable.
  *
- * A partition has `replicationFactor` slots. Each contains the index of a member in `memberIds`. If
- * there are fewer members than replicas, the last slots are holes. A keyspace with a smaller factor
- * uses the first slots: see `slot-order.ts`.
+ * A partition has `replicationFactor` slots. Each slot contains an index into `memberIds`. If there
+ * are fewer members than slots, the last slots are empty, and are called holes. A keyspace with a
+ * smaller replication factor uses the first slots: see `slot-order.ts`.
  */
 export class PlacementTable {
   readonly memberIds: readonly string[]
@@ -80,7 +80,7 @@ export class PlacementTable {
     return this.loads[memberIndex] ?? 0
   }
 
-  /** The table of the first slots of each partition; this table if it has no more than these. */
+  /** Returns a table with only the first `count` slots of each partition. */
   firstSlots(count: number): PlacementTable {
     const { partitionBits, partitionCount, replicationFactor, memberIds, assignment } = this
     if (count >= replicationFactor) return this
@@ -93,7 +93,7 @@ export class PlacementTable {
     return new PlacementTable(partitionBits, count, memberIds, first)
   }
 
-  /** The encoded table. docs/internals/placement.md describes the layout. */
+  /** Encodes the table. docs/internals/placement.md describes the layout. */
   toBytes(): Uint8Array {
     const { partitionBits, replicationFactor, memberIds, assignment } = this
     return encodePlacementTable({ partitionBits, replicationFactor, memberIds, assignment })

@@ -2,13 +2,14 @@
  * Computes the next placement table. `nextPlacement` runs these steps in order:
  *
  * 1. `Draft.dropMisplaced` drops the replicas that the rack rule (`rack-rule.ts`) forbids.
- * 2. `quotasOf` (`fair-share.ts`) sets how many partitions each member should hold.
- * 3. `fillHoles` finds a member for each missing replica.
+ * 2. `quotasOf` (`fair-share.ts`) sets each member's quota: how many partitions it should hold.
+ * 3. `fillHoles` finds a member for each hole, that is, for each missing replica.
  * 4. `takeShares` gives joining members their share.
  * 5. `evenOut` (`even-out.ts`) brings the remaining members to their quotas.
  *
  * After step 3 every partition has all its replicas, and later steps only replace one holder by
- * another. No step breaks the rack rule.
+ * another. No step breaks the rack rule. Where there is a choice, similarity decides: members and
+ * partitions have fixed pseudo-random vectors, and the closest pair wins (`vector.ts`).
  */
 import { type Bounds, Draft } from './draft'
 import { evenOut } from './even-out'
@@ -23,21 +24,21 @@ import { type Layout, layoutOf } from './rack-rule'
 import { similarity } from './vector'
 
 /**
- * The placement table after a change of members, weights, racks or replication factor. Founding a
- * cluster is the change from no table. The result depends only on the arguments, and not on the
- * order of `members`.
+ * Returns the placement table after a change of members, weights, racks or replication factor.
+ * Founding a cluster is the change from no table. The result depends only on the arguments, and not
+ * on the order of `members`.
  *
- * Only replicas that must move are moved. Those of leaving members go to the most similar members
- * that are below their fair share. A joining member takes its share from the members that hold
- * most, and prefers the partitions most similar to itself.
+ * Only replicas that must move are moved. The replicas of leaving members go to the most similar
+ * members that are below their fair share. A joining member takes its share from the fullest
+ * members, and prefers the partitions most similar to itself.
  *
  * No member exceeds 1.03 times its fair share (see `fairShares`), or its share rounded up if that
  * is more. The replicas of a partition are in different racks if there are enough racks, and
- * otherwise spread evenly over them. With fewer members than replicas every member holds
+ * otherwise spread evenly over the racks. With fewer members than replicas, every member holds
  * everything, and some slots are holes.
- * @param before The current table, or what members actually hold while data is still moving to it.
+ * @param before The current table, or what members actually hold while data is still moving.
  * @throws RangeError for options outside their limits; for invalid, repeated or no members; and for
- *   a `partitionBits` that differs from the one before.
+ * a `partitionBits` that differs from `before`.
  */
 export function nextPlacement(
   before: Holdings | undefined,
@@ -48,8 +49,8 @@ export function nextPlacement(
 }
 
 /**
- * `nextPlacement` with limits on the holders of each partition. The bounds must follow the rack
- * rule for their own factors. Balance is then as good as they allow.
+ * `nextPlacement` with limits on the holders of each partition. Each table in `bounds` must follow
+ * the rack rule for its own replication factor. Balance is as good as the bounds allow.
  */
 export function placeWithin(
   bounds: Bounds,
@@ -77,7 +78,7 @@ export function placeWithin(
   return draft.toTable()
 }
 
-/** The first slot rotates from partition to partition, so that no member is always in it. */
+/** Puts every partition on every member. The members take turns in the first slot. */
 function allMembersHoldAll(layout: Layout): PlacementTable {
   const { members, partitionBits, partitionCount, replicationFactor } = layout
   const assignment = new Uint16Array(partitionCount * replicationFactor).fill(HOLE)
@@ -92,9 +93,9 @@ function allMembersHoldAll(layout: Layout): PlacementTable {
 }
 
 /**
- * Gives each hole to the most similar member that may fill it and is below its quota. If the rack
- * rule excludes all such members, or they already hold the partition, the emptiest member that may
- * fill it exceeds its quota. `evenOut` corrects that later.
+ * Gives each hole to the most similar member that may fill it and is below its quota. There may be
+ * no such member, because of the rack rule or because all already hold the partition. Then the
+ * emptiest allowed member takes the hole and exceeds its quota, which `evenOut` corrects later.
  */
 function fillHoles(draft: Draft, quotas: Uint32Array, vectors: LazyNodeVectors): void {
   const { members, partitionBits, partitionCount, replicas } = draft.layout
@@ -126,8 +127,8 @@ function fillHoles(draft: Draft, quotas: Uint32Array, vectors: LazyNodeVectors):
 /**
  * Lets members that lack much of their share take replicas, the emptiest member first. Each takes
  * the partitions most similar to itself, from the fullest holder that is above its quota. A joining
- * member takes its whole quota. One that was there before (its weight was raised, or racks have
- * changed) takes only the minimum, so that nothing moves without need.
+ * member takes its whole quota. An existing member (whose weight was raised, or after racks
+ * changed) takes only enough to reach `leastFor` its share, so that nothing moves without need.
  */
 function takeShares(draft: Draft, quotas: Uint32Array, vectors: LazyNodeVectors): void {
   const goal = (member: number) =>
@@ -182,7 +183,6 @@ function fullestDonor(draft: Draft, quotas: Uint32Array, partition: number, take
   return fullest
 }
 
-/** The members' vectors, computed when first needed. */
 class LazyNodeVectors {
   private readonly drawn: Float64Array[][] = []
 

@@ -3,13 +3,11 @@ import type { PlacementMember, PlacementOptions } from './member'
 import { nextPlacement } from './placement'
 import type { PlacementTable } from './placement-table'
 
-/** The effects of one change of members. */
 export interface MembershipPreview extends Balance {
   readonly memberCount: number
-  /** How many replicas of a partition the change moves, and how many it must move at least. */
+  /** How many partition replicas the change moves, and the lower bound for that number. */
   readonly moved: number
   readonly movedMinimum: number
-  /** The table after the change. */
   readonly table: PlacementTable
 }
 

@@ -15,10 +15,7 @@ export interface Layout {
   readonly partitionCount: number
   readonly partitionBits: number
   readonly replicationFactor: number
-  /**
-   * How many replicas a partition really has: less than the replication factor if there are fewer
-   * members.
-   */
+  /** The replicas per partition: the replication factor, or the member count if that is less. */
   readonly replicas: number
   /** The rack of each member, as an index into the arrays below. */
   readonly rackOf: readonly number[]

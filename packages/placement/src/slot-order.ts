@@ -1,24 +1,25 @@
 /**
  * Computes one table for several replication factors. A keyspace with factor r uses the first r
- * slots, so the holders for each factor must contain those for all smaller ones:
+ * slots of each partition. So a factor's holders must include the holders of all smaller factors:
  *
  *   slot   0   1   2   3   4
  *         [1]
  *         [    3    ]
  *         [        5        ]
  *
- * 1. The holders of a factor that is kept are not touched.
+ * 1. The caller may mark a factor as `kept`. Its holders do not change.
  * 2. The other factors are placed from the largest to the smallest, each by the steps of
- *    `nextPlacement`. A factor chooses among the holders of the next larger one, and must include
- *    those of the next smaller one that is kept.
- * 3. The slots of each partition are ordered by the smallest factor that uses them.
+ *    `nextPlacement`. A factor chooses among the holders of the next larger factor, and must
+ *    include the holders of the next smaller kept factor.
+ * 3. The holders of each partition are ordered by the smallest factor that uses them.
  *
- * Step 2 can always follow the rack rule. The rule fills all racks to a level, which rises with the
- * factor. So holders that follow it contain a smaller set that does, and are part of a larger one.
+ * Step 2 can always follow the rack rule. The rule fills all racks to a level that rises with the
+ * factor. So a valid set of holders has a valid subset for each smaller factor, and a valid
+ * superset for each larger factor.
  *
  * Rejected: a table for each factor, because CQL drivers know only one ring. Also rejected: placing
  * the largest factor anew whenever the factors change, because a new keyspace would then move the
- * data of others.
+ * data of other keyspaces.
  */
 import type { Holdings } from './holdings'
 import type { PlacementMember } from './member'
@@ -28,16 +29,16 @@ import { HOLE } from './placement-table-codec'
 
 /** A replication factor that some keyspace has. */
 export type FactorUse =
-  /** Its holders stay. The table has the present members, and as many slots as the factor. */
+  /** The factor keeps its holders. `kept` has the current members, and `factor` slots. */
   | { readonly factor: number; readonly kept: PlacementTable }
-  /** It is placed anew, with the least change from these holdings. */
+  /** The factor is placed anew, with the least change from `before`. */
   | { readonly factor: number; readonly kept?: undefined; readonly before: Holdings | undefined }
 
 /**
- * The table whose first slots are balanced and in different racks for each of the factors. With one
- * factor that is not kept, it is that of `nextPlacement`.
+ * Returns a table in which, for each factor r, the first r slots are balanced and spread over
+ * racks. With a single factor that is not kept, the result is the same as from `nextPlacement`.
  *
- * @param uses At least one, each factor once. Those that are kept come from the same table.
+ * @param uses At least one, each factor once. All `kept` tables must come from the same table.
  * @throws RangeError as `nextPlacement` does.
  */
 export function nextSharedPlacement(
@@ -56,7 +57,7 @@ export function nextSharedPlacement(
   return tables.length === 1 ? tables[0]! : inOrder(tables)
 }
 
-/** @param tables By rising factor. Each contains the holders of the one before. */
+/** Merges tables, given by rising factor. Each includes the holders of the previous table. */
 function inOrder(tables: readonly PlacementTable[]): PlacementTable {
   const { partitionBits, partitionCount, replicationFactor, memberIds } = tables.at(-1)!
   const assignment = new Uint16Array(partitionCount * replicationFactor).fill(HOLE)

@@ -1,26 +1,22 @@
 import { mix32 } from '@cassiopeia/protocol'
 
-/** Bound here, because a call through another package's exports is slower outside the bundle. */
+/** A local alias: in unbundled code, a call through another package's exports is slower. */
 const mix = mix32
 
-/** The number of lanes in a key's hash, and of dimensions in every vector here. */
+/** A key's hash is expanded to this many 64-bit lanes, each one coordinate of its vector. */
 export const KEY_LANES = 10
 
 export const HIGH_WORD = 0x1_0000_0000
 const SIGN_WORD = 0x8000_0000
-/** 2^21: this many bits of the low word fit into a double together with the high word. */
+/** 2^21: a double has room for 21 bits of the low word besides the 32 of the high word. */
 const LOW_BITS_WORD = 0x20_0000
-/**
- * Odd multipliers near 2^32 divided by the golden ratio. They spread counters over all bits of a
- * word.
- */
+/** Large odd multipliers, which spread a counter over all bits of a word. */
 export const SPREAD_A = 0x9e3779b1
 const SPREAD_B = 0x85ebca77
 
 /**
- * The high word of a key's first lane, and the odd difference between one lane and the next: lane
- * `i` has the high word `mix32(laneOrigin + i · laneStep)`. These are two functions, so that the
- * hot path returns no object.
+ * Lane `i` of a key has the high word `mix32(laneOrigin + i · laneStep)`, where the step is odd.
+ * Origin and step come from two functions, so that the hot path allocates no object.
  */
 export function laneOrigin(hash: number): number {
   return mix((hash | 0) ^ Math.imul((hash / HIGH_WORD) | 0, SPREAD_A))
@@ -31,9 +27,9 @@ export function laneStep(hash: number): number {
 }
 
 /**
- * The 640 bits of a key: ten lanes of 64 bits, each as its high word and its low word, unsigned.
- * Mixing one 52-bit hash costs a fraction of a 640-bit FNV, and no test can find a dependence
- * between the lanes' bits.
+ * Expands a key's hash to 640 bits: ten lanes of 64 bits, each as an unsigned high and low word.
+ * Mixing one 52-bit hash is far cheaper than a 640-bit FNV hash of the key, and no test finds a
+ * dependence between the lanes' bits.
  * @param hash The result of {@link keyHash}.
  */
 export function lanes(hash: number): Uint32Array {
@@ -72,9 +68,9 @@ export function normalise(vector: Float64Array): Float64Array {
 }
 
 /**
- * How similar a node is to a partition: the largest inner product of any of the node's vectors with
- * the partition's. All are unit vectors, so this is the cosine of the smallest angle. The products
- * are added lane by lane, because the order of additions affects the result.
+ * How similar a node is to a partition: the largest inner product of one of the node's vectors with
+ * the partition's vector. All are unit vectors, so this is the cosine of the smallest angle. The
+ * order of the additions affects rounding, so it must stay lane by lane.
  */
 export function similarity(
   vectorsOfNode: readonly Float64Array[],

@@ -1,8 +1,10 @@
 /**
  * The formats and rules that client, server and storage share. Pure: bytes in, bytes out.
  *
- * - `cells/`: the stored form of a key's version. `values/`: the forms of values and records.
- * - `wire/`: frames, the handshake, and the messages of reads and writes. `calls/`: all others.
+ * - `cells/`: the stored form of one version of a key.
+ * - `values/`: the encodings of values, and of the records of locks, leases and transactions.
+ * - `wire/`: frames, the handshake, and the messages of reads and writes.
+ * - `calls/`: the parameters and results of control calls, which are all other requests.
  * - `cluster/`: the map that says which node holds which partition, consistency levels and quorums.
  * - `access/`: users, permissions and tokens.
  * - `resp/`: Redis' replies, refusals and integers. `text/`: encodings of text files.

@@ -1,20 +1,15 @@
 /**
- * A node's name for the life of its disk. A node that loses its disk gets a new one, because what
- * it had promised and acknowledged under the old name is lost.
+ * Identifies a node for the life of its disk. A node that loses its disk gets a new id, because it
+ * has forgotten the votes and acknowledgements that it gave under the old id.
  */
 export type NodeId = string
 
-/**
- * The members of the group. A node uses the latest configuration in its log, committed or not (§6).
- */
+/** The group's members. A node uses the last configuration in its log, committed or not (§6). */
 export interface Configuration {
   readonly voters: readonly NodeId[]
-  /**
-   * The next voters, while these are being changed. The configuration is then joint: C-old,new in
-   * the paper.
-   */
+  /** The new voters during a change. The configuration is then joint (the paper's C-old,new). */
   readonly next?: readonly NodeId[]
-  /** Members that get the log but have no vote. */
+  /** Members that receive the log but do not vote, like etcd's learners. */
   readonly listeners: readonly NodeId[]
 }
 

@@ -1,10 +1,7 @@
 import { type Configuration, isQuorum, type NodeId } from './configuration'
 
 export interface ElectionOptions {
-  /**
-   * How many ticks without a leader lead to an election. The actual number is random, from this to
-   * twice as many.
-   */
+  /** The minimum election timeout. Each actual timeout is random, up to twice this long. */
   readonly electionTicks: number
   /** A uniform random number in [0, 1). */
   readonly random: () => number
@@ -12,10 +9,7 @@ export interface ElectionOptions {
 
 /** Identifies what a vote is for. */
 export interface Ballot {
-  /**
-   * Whether it is a pre-vote, which commits the voter to nothing and changes no term (thesis,
-   * §9.6).
-   */
+  /** Whether this is a pre-vote, which binds no voter and changes no term (thesis, §9.6). */
   readonly trial: boolean
   /** The term that the candidate wants to lead. */
   readonly wanted: number
@@ -25,10 +19,7 @@ export interface Ballot {
 export class Election {
   private ballot: Ballot | undefined
   private readonly granted = new Set<NodeId>()
-  /**
-   * Ticks since the last message from a leader. A start counts as such a message, because the node
-   * cannot know.
-   */
+  /** Ticks since a leader's last message, or since the start: there may be a leader already. */
   private quietTicks = 0
   /** Ticks since the election timeout was last reset. */
   private waitedTicks = 0
@@ -42,7 +33,7 @@ export class Election {
     return this.ballot !== undefined
   }
 
-  /** Whether there was no message from a leader for so long that there may be none (§6). */
+  /** Whether no leader has been heard for the minimum election timeout (§6). */
   get isQuiet(): boolean {
     return this.quietTicks >= this.options.electionTicks
   }
@@ -54,7 +45,7 @@ export class Election {
     return this.waitedTicks >= this.timeoutTicks
   }
 
-  /** Resets the election timeout. It is random, so that usually one candidate comes first. */
+  /** Resets the election timeout. It is random, so that candidates rarely split the vote. */
   wait(): void {
     const { electionTicks, random } = this.options
     this.waitedTicks = 0
@@ -66,7 +57,7 @@ export class Election {
     this.wait()
   }
 
-  /** This node was the leader, and knows that there may be none now. */
+  /** Called when this node stops leading. It may then vote without waiting for a timeout. */
   onLeaderLost(): void {
     this.quietTicks = this.options.electionTicks
     this.wait()

@@ -3,7 +3,7 @@ import type { Entry, Snapshot } from './log'
 import type { Message } from './messages'
 import type { State } from './state'
 
-/** The inputs of the core. */
+/** The inputs of `Raft.step`. The "owner" is the caller, which does all I/O. */
 export type Event<Command, Data> =
   /** One tick of the logical clock. The owner sends it at a fixed interval. */
   | { readonly type: 'tick' }
@@ -20,39 +20,33 @@ export type Event<Command, Data> =
       readonly voters: readonly NodeId[]
       readonly listeners: readonly NodeId[]
     }
-  /** `data` contains the effects of all commands up to this committed entry. */
+  /** Compacts the log. `data` has the effects of all commands up to the committed `index`. */
   | { readonly type: 'compact'; readonly index: number; readonly data: Data }
 
-/** The outputs of the core. The owner carries them out in order. */
+/** The outputs of `Raft.step`. The owner carries them out in order. */
 export type Effect<Command, Data> =
   | { readonly type: 'send'; readonly message: Message<Command, Data> }
-  /** These entries are committed. Those without a command need no action. */
+  /** These entries are committed. Entries without a command need no action. */
   | { readonly type: 'commit'; readonly entries: readonly Entry<Command>[] }
-  /** Replaces the owner's data by newer data. */
+  /** The owner must replace its state machine's data by this newer snapshot. */
   | { readonly type: 'install'; readonly snapshot: Snapshot<Data> }
   /**
    * The proposal is in the log. It takes effect if an entry with this index and term is committed.
    */
   | { readonly type: 'accepted'; readonly index: number; readonly term: number }
   | { readonly type: 'refused'; readonly reason: Refusal }
-  /**
-   * This node's disk is an old copy, or has lost what it had confirmed. The node no longer takes
-   * part.
-   */
+  /** This node's disk was restored from an old copy, or lost writes. The node has dropped out. */
   | { readonly type: 'outdated' }
-  /**
-   * Save this state in place of the previous one, then confirm it by `saved`. This effect comes
-   * last.
-   */
+  /** Replace the saved state by this one, then send `saved`. Always the last effect of a step. */
   | { readonly type: 'save'; readonly state: State<Command, Data> }
 
 /**
  * Why an event was refused:
  *
  * - `notLeader`: ask `raft.leader`.
- * - `busy`: the leader has just begun, or another change of voters is in progress. Try again.
+ * - `busy`: the leader was just elected, or another change of voters is in progress. Try again.
  * - `full`: there are too many entries since the snapshot. `compact` first.
  * - `malformed`: the message is invalid, or for another node.
- * - `outdated`: see the effect of this name.
+ * - `outdated`: this node has dropped out, because its disk has lost state.
  */
 export type Refusal = 'notLeader' | 'busy' | 'full' | 'malformed' | 'outdated'

@@ -1,4 +1,4 @@
-/** The node's state is inconsistent, so it must not take part any more. No event causes this. */
+/** The node's own state is inconsistent, so it must stop. Only a bug causes this, never input. */
 export class BrokenInvariant extends Error {
   override readonly name = 'BrokenInvariant'
 }

@@ -5,38 +5,32 @@ import type { Body } from './messages'
 
 export interface LeadershipOptions {
   readonly electionTicks: number
-  /** Ticks between a leader's messages: a small part of `electionTicks`. */
+  /** Ticks between a leader's heartbeats: a small fraction of `electionTicks`. */
   readonly heartbeatTicks: number
   /** How many entries a message may contain. Default 64. */
   readonly entriesPerMessage?: number
   /**
-   * Whether a member answers much later than the majority. It gets further entries only with its
-   * answer or a heartbeat, because each message repeats all that it has not confirmed.
+   * Whether a member answers much later than the majority. Each message repeats all unconfirmed
+   * entries, so such a member gets new entries only after it answers, or with a heartbeat.
    */
   readonly isFar?: (id: NodeId) => boolean
 }
 
-/**
- * A leader's view of how far a member has come. The leader has one for itself too, because its own
- * disk also takes time.
- */
+/** How much of the log a member has. The leader tracks itself too: its own disk takes time. */
 interface Progress {
   /** The next entry to send: `nextIndex` in the paper. */
   next: number
   /** The last entry that the member is known to have saved: `matchIndex` in the paper. */
   matched: number
-  /** The last entry of the latest message. */
+  /** The index of the last entry in the latest message to the member. */
   sent: number
-  /** Whether it has answered since the last check of the quorum. */
+  /** Whether the member has answered since the last quorum check. */
   active: boolean
   /** Ticks until a snapshot may be sent again. */
   snapshotTicks: number
 }
 
-/**
- * The state of a leader during one term: how much of the log each member has, and what to send next
- * (§5.3).
- */
+/** A leader's state for one term: how much of the log each member has, and what to send (§5.3). */
 export class Leadership<Command, Data> {
   private readonly members = new Map<NodeId, Progress>()
   private ticks = 0
@@ -48,10 +42,7 @@ export class Leadership<Command, Data> {
     private readonly send: (to: NodeId, body: Body<Command, Data>) => void,
   ) {}
 
-  /**
-   * @returns false when no majority has answered for the time of an election. There may be another
-   *   leader by now.
-   */
+  /** Returns false if no majority answered within an election timeout: the leader must resign. */
   tick(committed: number): boolean {
     this.ticks += 1
     for (const member of this.members.values()) member.snapshotTicks -= 1
@@ -73,8 +64,8 @@ export class Leadership<Command, Data> {
 
   /**
    * Handles a member's answer.
-   * @param matched Whether its log equals this one up to `index`. Otherwise the entries after
-   *   `index` are sent again.
+   * @param matched Whether the member's log equals ours up to `index`. If not, the entries after
+   * `index` are sent again.
    */
   onAnswer(from: NodeId, matched: boolean, index: number, committed: number): void {
     const member = this.members.get(from)
@@ -116,7 +107,7 @@ export class Leadership<Command, Data> {
   private member(id: NodeId): Progress {
     const known = this.members.get(id)
     if (known !== undefined) return known
-    // Begin with the last entry, which this broadcast is for and which the new member has not got.
+    // Start at the last entry: it is being broadcast now, so the new member cannot have it yet.
     const member = {
       next: this.log.lastIndex,
       matched: 0,

@@ -1,7 +1,7 @@
 import { type Configuration, isVoter, type NodeId } from './configuration'
 import { invariant } from './invariant'
 
-/** The content of an entry. Each leader begins its term with an `empty` one (§8). */
+/** The content of an entry. Each leader begins its term with an `empty` entry (§8). */
 export type Content<Command> =
   | { readonly type: 'command'; readonly command: Command }
   | { readonly type: 'configuration'; readonly configuration: Configuration }
@@ -9,7 +9,7 @@ export type Content<Command> =
 
 export type Entry<Command> = { readonly index: number; readonly term: number } & Content<Command>
 
-/** Replaces all entries up to `index` by the owner's data, which contains their effects (§7). */
+/** Stands for all entries up to `index`. `data` is the state machine after those entries (§7). */
 export interface Snapshot<Data> {
   readonly index: number
   readonly term: number
@@ -18,8 +18,8 @@ export interface Snapshot<Data> {
 }
 
 /**
- * A snapshot and the entries after it. Arrays are replaced and never changed, so those that are
- * being saved or sent stay the same.
+ * A snapshot and the entries after it. Arrays are copied on write, so an array that is being saved
+ * or sent never changes.
  */
 export class Log<Command, Data> {
   private latest: { readonly index: number; readonly configuration: Configuration }
@@ -52,15 +52,15 @@ export class Log<Command, Data> {
     return this.latest.configuration
   }
 
-  /** The entry that contains the latest configuration. */
+  /** The index of the entry that contains the latest configuration. */
   get configurationIndex(): number {
     return this.latest.index
   }
 
   /**
-   * Whether a node votes in the last committed configuration or in a later one. A node that is
-   * being removed may be the only one with the entry that removes it, so it must be able to lead
-   * until that entry is committed (thesis, §4.2.2).
+   * Whether the group may need this node as leader: whether it votes in the last committed
+   * configuration or a later one. A node that is being removed may have the only copy of the entry
+   * that removes it, so it must be able to lead until that entry is committed (thesis, §4.2.2).
    */
   mayNeed(id: NodeId, committed: number): boolean {
     if (isVoter(this.configurationAt(committed).configuration, id)) return true
@@ -69,10 +69,7 @@ export class Log<Command, Data> {
     )
   }
 
-  /**
-   * Undefined for entries that are not known: after the end, and before the last one in the
-   * snapshot.
-   */
+  /** Returns undefined for an index after the log's end, or before the snapshot's index. */
   termAt(index: number): number | undefined {
     if (index === this.start.index) return this.start.term
     return this.kept[index - this.start.index - 1]?.term
@@ -96,10 +93,10 @@ export class Log<Command, Data> {
   }
 
   /**
-   * Adds a leader's entries, which follow one that both logs have. Entries that contradict them are
-   * removed. Later entries without a contradiction stay, since the message may be older than they
-   * are (§5.3).
-   * @param committed No entry up to this one may be removed.
+   * Adds a leader's entries, whose predecessor must be in both logs. At the first conflict, our
+   * entry and all later entries are replaced. Without a conflict our later entries stay, because
+   * the message may be an old one (§5.3).
+   * @param committed The commit index. No entry up to it may be removed.
    * @returns whether the log has changed.
    */
   merge(entries: readonly Entry<Command>[], committed: number): boolean {
@@ -124,10 +121,7 @@ export class Log<Command, Data> {
     this.install({ index, term: this.termAt(index)!, configuration, data })
   }
 
-  /**
-   * Keeps the entries after the snapshot if the log contains the snapshot's last entry, and removes
-   * all others (§7).
-   */
+  /** Installs a snapshot. Later entries stay only if the log has the snapshot's last entry (§7). */
   install(snapshot: Snapshot<Data>): void {
     const follows = this.termAt(snapshot.index) === snapshot.term
     this.keep(snapshot, follows ? this.between(snapshot.index + 1, this.lastIndex) : [])

@@ -6,18 +6,15 @@ import type { Entry, Snapshot } from './log'
 export interface Sender {
   readonly from: NodeId
   readonly term: number
-  /** Identifies this life of the node, from one start to the next: a random number. */
+  /** A random number that the sender draws at each start, to identify this incarnation. */
   readonly life: number
-  /** The number of the last saved state when this life began; see `rollback-detector.ts`. */
+  /** `State.saves` of the state that the sender started from; see `rollback-detector.ts`. */
   readonly born: number
-  /** The number of the last saved state when the message was sent. */
+  /** The sender's `State.saves` when it sent the message. */
   readonly saves: number
 }
 
-/**
- * The three calls of the paper and their answers. Any of them may be lost, repeated, late or out of
- * order.
- */
+/** The paper's three RPCs and their answers. Any may be lost, repeated, late or reordered. */
 export type Body<Command, Data> =
   | ({
       readonly type: 'requestVote'
@@ -37,8 +34,8 @@ export type Body<Command, Data> =
   | {
       readonly type: 'appendAnswer'
       /**
-       * Whether the sender's log equals the leader's up to `index`. If not, the leader sends the
-       * entries after `index` again.
+       * Whether the sender's log equals the leader's up to `index`. If not, the leader resends the
+       * entries after `index`.
        */
       readonly matched: boolean
       readonly index: number
@@ -50,8 +47,5 @@ export type Body<Command, Data> =
       readonly seen: number
     }
 
-/**
- * Plain data: JSON or any other format can encode it, provided that it can encode commands and
- * states.
- */
+/** Plain data. JSON or any other format can encode it, if it can encode `Command` and `Data`. */
 export type Message<Command, Data> = Sender & { readonly to: NodeId } & Body<Command, Data>

@@ -1,30 +1,26 @@
 import { invariant } from './invariant'
 
-/** How many effects may wait for the disk. Further messages are dropped, as a network may do. */
+/** How many effects may wait for the disk. Further messages are dropped, which Raft tolerates. */
 const HELD_MAX = 1_000
 
 /**
- * Holds effects back, in their order, until the state that they are based on is saved. Answers to
- * `RequestVote` and `AppendEntries` are promises to remember (§5). The leader's own vote and log
- * entries do not count before they are saved either.
+ * Holds effects back, in order, until the state that they depend on is durable. An answer to
+ * `RequestVote` or `AppendEntries` is a promise that must survive a crash (§5). A node's own vote
+ * and log entries do not count before they are saved either.
  */
 export class Outbox<Effect> {
   private held: { readonly effect: Effect; readonly after: number }[] = []
 
-  /** @param durable The number of the last saved state. */
+  /** @param durable `State.saves` of the last durable state. */
   constructor(private durable: number) {}
 
-  /**
-   * @param after The number of the state that must be saved first.
-   * @param droppable Whether the effect may be lost.
-   */
+  /** Queues an effect until state number `after` is durable. If `droppable`, it may be lost. */
   hold(effect: Effect, after: number, droppable: boolean): void {
     invariant(after >= (this.held.at(-1)?.after ?? 0), 'effects wait in the order of their states')
     if (droppable && this.held.length >= HELD_MAX) return
     this.held.push({ effect, after })
   }
 
-  /** Drops everything that waits. */
   clear(): void {
     this.held = []
   }
@@ -33,7 +29,7 @@ export class Outbox<Effect> {
     this.durable = Math.max(this.durable, number)
   }
 
-  /** The next effect that need not wait. */
+  /** Removes and returns the next effect, if the state that it waits for is durable. */
   take(): Effect | undefined {
     if (this.held.length === 0 || this.held[0]!.after > this.durable) return undefined
     return this.held.shift()!.effect

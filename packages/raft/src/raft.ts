@@ -25,13 +25,13 @@ type Own =
 type Received<Command, Data, Type> = Extract<Message<Command, Data>, { readonly type: Type }>
 
 /**
- * One node of a replicated log. Pure: it takes events and returns effects, and never waits, sends
- * or saves anything itself.
+ * One node of a replicated log. Pure: `step` takes an event and returns effects. The caller, called
+ * the owner, does all waiting, sending and saving, and applies the committed commands.
  *
  * This file has the rules for terms, votes, commits and changes of voters. `election` decides when
- * to become a candidate and counts votes, `leadership` knows how far the others are, `log` has the
- * entries, `outbox` holds back what waits for the disk, and `rollback-detector` recognises nodes
- * whose disk has forgotten something.
+ * to become a candidate, and counts votes. `leadership` tracks how much of the log each member has.
+ * `log` has the entries. `outbox` holds effects back until the state is on disk.
+ * `rollback-detector` recognises nodes whose disk has lost saved state.
  * @see Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended
  *   Version)", 2014, whose sections are cited as §; and Ongaro's thesis, "Consensus: Bridging
  *   Theory and Practice".
@@ -60,9 +60,9 @@ export class Raft<Command, Data> {
   private leadership: Leadership<Command, Data> | undefined
 
   /**
-   * @param saved The latest saved state, or the first one: `foundingState`, `joiningState`.
-   * @throws TypeError when `saved` is not a state; RangeError for ticks with which no leader could
-   *   be elected.
+   * @param saved The latest saved state. On the first start: `foundingState` or `joiningState`.
+   * @throws TypeError if `saved` is not a state; RangeError for tick options with which no leader
+   * could be elected.
    */
   constructor(
     private readonly options: RaftOptions,
@@ -86,7 +86,7 @@ export class Raft<Command, Data> {
     this.delivered = saved.snapshot.index
   }
 
-  /** A node is `outdated` if its disk has lost what it had confirmed. It no longer takes part. */
+  /** A node is `outdated` if its disk has lost saved state. It then no longer takes part. */
   get role(): 'leader' | 'candidate' | 'follower' | 'outdated' {
     if (this.outdated) return 'outdated'
     if (this.leadership !== undefined) return 'leader'
@@ -110,10 +110,7 @@ export class Raft<Command, Data> {
     return this.log.configuration
   }
 
-  /**
-   * How many entries a member lacks, as far as this leader knows. Undefined if this node does not
-   * lead.
-   */
+  /** How many entries a member lacks, as far as we know. Undefined unless this node leads. */
   behind(id: NodeId): number | undefined {
     return this.leadership && this.log.lastIndex - this.leadership.matched(id)
   }
@@ -139,7 +136,6 @@ export class Raft<Command, Data> {
     return effects
   }
 
-  /** Checks the invariants that hold between any two events. */
   private checkState(): void {
     const { log, commitIndex, options } = this
     invariant(log.snapshot.index <= commitIndex, 'a snapshot covers only committed entries')
@@ -182,7 +178,7 @@ export class Raft<Command, Data> {
     return effects
   }
 
-  /** Adds to a message the number of the state that it is based on. */
+  /** Sets a message's `saves` to the number of the state that the message depends on. */
   private stamped(effect: Effect<Command, Data> | Own): Effect<Command, Data> | Own {
     if (effect.type !== 'send') return effect
     return { type: 'send', message: { ...effect.message, saves: this.saves } }
@@ -266,8 +262,8 @@ export class Raft<Command, Data> {
   private onTermMessage(
     message: Exclude<Message<Command, Data>, { type: 'requestVote' | 'outdated' }>,
   ): void {
-    // The terms of refusals count, too. Otherwise a node with a long log and an old term, and one
-    // with a short log and a new term, would block each other for ever.
+    // Adopt a higher term even from a refused vote. Otherwise two nodes could block each other
+    // forever: one with a long log and an old term, and one with a short log and a new term.
     if (message.term > this.currentTerm) this.becomeFollower(message.term)
     const isLate = message.term < this.currentTerm
     switch (message.type) {
@@ -287,10 +283,10 @@ export class Raft<Command, Data> {
 
   private onRequestVote(message: Received<Command, Data, 'requestVote'>): void {
     const { from, trial, wanted, lastIndex, lastTerm } = message
-    // While this node gets messages from a leader, no candidate can depose that leader, not even a
-    // removed node (§6). A node that has just started also refuses votes for an election timeout,
-    // because it cannot know whether there is a leader. If its disk has lost something, other nodes
-    // report that within this time.
+    // While this node hears from a leader it grants no vote, so that no candidate, such as a
+    // removed node, can depose that leader (§6). A node that has just started also refuses votes
+    // for an election timeout, because it cannot know whether there is a leader. That delay also
+    // gives other nodes time to report if its disk has lost state.
     const isFree = this.leadership === undefined && this.election.isQuiet
     if (isFree && !trial && wanted > this.currentTerm) this.becomeFollower(wanted)
     const isOpen = trial
@@ -323,7 +319,7 @@ export class Raft<Command, Data> {
     this.leadership = new Leadership(this.options.id, this.log, this.options, (to, body) =>
       this.send(to, body),
     )
-    // An entry of this term is needed to commit those of earlier terms (§5.4.2, §8).
+    // Entries of earlier terms commit only together with an entry of this term (§5.4.2, §8).
     this.append({ type: 'empty' })
   }
 
@@ -356,8 +352,8 @@ export class Raft<Command, Data> {
     // What the snapshot covers was committed, so both logs agree on it.
     const isCovered = previousIndex < this.log.snapshot.index
     if (!isCovered && this.log.termAt(previousIndex) !== previousTerm) {
-      // The leader also has everything that is committed here. So it can continue from there, and
-      // need not search for the last common entry (§5.3).
+      // The leader has every entry that we have committed. So it can resume from our commit index,
+      // and need not search for the last common entry (§5.3).
       this.answer(from, false, this.commitIndex)
       return
     }

@@ -1,25 +1,24 @@
 import type { NodeId } from './configuration'
 import type { Sender } from './messages'
 
-/** How many nodes to remember. A new one replaces the one whose last message is the oldest. */
+/** How many nodes to remember. Beyond this, the node that was silent longest is forgotten. */
 const NODES_MAX = 1_000
 
 /**
- * Remembers the latest state number of each other node. This reveals a node whose disk was restored
- * from an old copy, or has lost what it had confirmed. Such a node has forgotten votes and entries
- * that others rely on, so its messages must not count.
+ * Detects a node whose disk was restored from an old copy, or has lost synced writes. Such a node
+ * has forgotten votes and entries that others rely on, so its messages must not count.
  *
- * States are saved with rising numbers, and no message is sent before the state that it is based on
- * is saved. So a node that restarts correctly begins with a number at least as high as any that
- * others have seen.
+ * Each saved state has a rising number, `State.saves`, and no message is sent before the state that
+ * it depends on is durable. So after a correct restart, a node starts from a number at least as
+ * high as any that others have seen. This class remembers the highest number seen from each node.
  */
 export class RollbackDetector {
   private readonly seen = new Map<NodeId, { readonly life: number; readonly saves: number }>()
 
   /**
    * Records the sender of a message.
-   * @returns the number that the sender had reached in another life, if its current life began
-   *   below it. The message is then from before a restart, or its sender has an old disk.
+   * @returns the highest number seen from another incarnation (`life`) of the sender, if this one
+   * started below it. The message then predates a restart, or the sender's disk has lost state.
    */
   overtaken({ from, life, born, saves }: Sender): number | undefined {
     const known = this.seen.get(from)

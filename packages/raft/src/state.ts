@@ -2,19 +2,16 @@ import type { Configuration, NodeId } from './configuration'
 import type { Entry, Snapshot } from './log'
 
 /**
- * Everything that a node needs after a restart. It is plain data, to be saved and replaced as a
- * whole. If its snapshot is the same object as before, that part is already saved.
+ * Everything that a node needs after a restart. It is plain data, saved and replaced as a whole. If
+ * `snapshot` is the same object as in the previous state, it need not be written again.
  */
 export interface State<Command, Data> {
   /** The state's sequence number. It rises with each save, also across restarts. */
   readonly saves: number
   readonly term: number
-  /** The node that it voted for in this term. */
+  /** The candidate that this node voted for in this term. */
   readonly vote: NodeId | null
-  /**
-   * Whether others have seen a later state of this node than its disk has. It must not take part
-   * any more.
-   */
+  /** Whether others have seen a later state than this disk has. The node must then stay out. */
   readonly outdated: boolean
   readonly snapshot: Snapshot<Data>
   readonly entries: readonly Entry<Command>[]

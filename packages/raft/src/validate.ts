@@ -3,17 +3,14 @@ import type { Entry, Snapshot } from './log'
 import type { Message } from './messages'
 import type { State } from './state'
 
-/** Far below the point where adding one to a number no longer works. */
+/** Far below 2^53, where adding one to a number stops working. */
 const NUMBER_MAX = 2 ** 50
 const NODES_MAX = 1_000
 const ID_LENGTH_MAX = 1_000
 
 type Fields = Readonly<Record<string, unknown>>
 
-/**
- * Whether a value is a message. Commands and the snapshot's data belong to the owner, and are not
- * checked.
- */
+/** Whether a value is a well-formed message. Commands and snapshot data are not checked. */
 export function isMessage<C, S>(value: unknown): value is Message<C, S> {
   if (!isObject(value) || !isId(value.from) || !isId(value.to)) return false
   return areNumbers(value, 'term', 'life', 'born', 'saves') && hasBody(value, value.term as number)
@@ -66,9 +63,7 @@ function isSnapshot(value: unknown, termMax: number): value is Snapshot<unknown>
   return (value.term as number) <= termMax && isConfiguration(value.configuration)
 }
 
-/**
- * Whether these are entries that follow the given one without a gap, with terms that never fall.
- */
+/** Whether these are entries that follow `previousIndex` without a gap, with no falling term. */
 function areEntries(
   value: unknown,
   previousIndex: number,

@@ -1,19 +1,19 @@
 import type { SqlValue } from '@cassiopeia/protocol'
 
-/** An empty SQLite database in memory. Its methods throw `DatabaseError`. */
+/** An in-memory SQLite database, initially empty. Its methods throw `DatabaseError`. */
 export interface Database {
   /** Prepares one statement. The caller must `free` it. */
   prepare(sql: string): Statement
   /** Runs one statement, and returns its rows. */
   run(sql: string, values?: readonly SqlValue[]): SqlValue[][]
-  /** Replaces the content by that of a database file, which is given in parts. */
+  /** Replaces the content with a database file, which is given in parts. */
   load(parts: readonly Uint8Array[]): void
-  /** Applies the guard to all that `run` prepares and executes. Calls do not nest. */
+  /** Applies the guard to every statement that the callback prepares or runs. Cannot be nested. */
   guarded<Result>(guard: Guard, run: () => Result): Result
   readonly isInTransaction: boolean
-  /** The rows that the last INSERT, UPDATE or DELETE has changed. */
+  /** How many rows the last INSERT, UPDATE or DELETE changed. */
   readonly changes: number
-  /** How many times statements have read the time. */
+  /** How many times statements have read the clock. */
   readonly clockReads: number
   /** All memory that the database has taken. It never shrinks. */
   readonly heapBytes: number
@@ -23,9 +23,9 @@ export interface Database {
 
 export interface Statement {
   readonly columns: readonly string[]
-  /** For each column, the table and column that it shows unchanged, if any. */
+  /** For each result column, the table and column it comes from; undefined for an expression. */
   origins(): (readonly [string, string] | undefined)[]
-  /** The names of the parameters with their signs. A plain `?` has an empty name. */
+  /** The parameters' names with their prefix, as in `:id`. A plain `?` has an empty name. */
   readonly parameters: readonly string[]
   /** Runs the statement. Values beyond its parameters are ignored. */
   each(values: readonly (SqlValue | Real)[], onRow?: (row: SqlValue[]) => void): void
@@ -45,18 +45,18 @@ export interface Guard {
   allows(action: number, first: string, second: string): boolean
   /** Polled every few microseconds. Returning true interrupts the statement. */
   isLate(): boolean
-  /** Polled while a late statement still runs. True aborts it, and breaks the database. */
+  /** Polled if a statement runs on after `isLate`. True aborts it, and breaks the database. */
   isOverdue(): boolean
   /** The heap does not grow beyond this. */
   readonly heapBytesMax: number
   /**
-   * Called for each row that is about to change: once for an insert or a delete, and for an update
-   * with the old and the new row. If it throws, the statement fails with that error.
+   * Called for each row that is about to change: once for an insert or a delete, and twice for an
+   * update, with the old and the new row. If it throws, the statement fails with that error.
    */
   onChange?(table: string, valueAt: (column: number) => SqlValue, isDelete: boolean): void
 }
 
-/** Actions that SQLite asks a guard about. */
+/** SQLite's authorizer action codes, as passed to `Guard.allows`. */
 export const Action = Object.freeze({
   createIndex: 1,
   createTable: 2,

@@ -35,18 +35,18 @@ import { applyChange, planChange } from './writes/schema-changes'
 import { formatSeen, parseAfter, showsWrite } from './writes/seen'
 import { Writer } from './writes/writer'
 
-/** A write of more statements is refused. */
 const STATEMENTS_MAX = 10_000
 
 /**
- * A view of the cluster's tables, with queries, writes and subscriptions. It begins to fill when it
- * is created, and runs until `close`. Statements run on the calling thread.
+ * Runs queries, writes and subscriptions on a view: a local SQLite copy of the cluster's tables.
+ * The view begins to load when the engine is created, and stays current until `close`. Statements
+ * run on the calling thread.
  *
- * Requests are checked here, so they may come straight from the wire. `access` undefined allows
- * everything. All failures are CassioErrors: CASSIO_INVALID for wrong SQL and violated constraints,
- * CASSIO_FORBIDDEN, CASSIO_TIMEOUT, CASSIO_REFUSED for a limit of size, and those of the store.
- * Listeners are called synchronously, the first time before the promise resolves. They share the
- * events, and must not change them.
+ * Requests are validated here, so they may come straight from the wire. An undefined `access`
+ * allows everything. All failures are CassioErrors: CASSIO_INVALID for wrong SQL and violated
+ * constraints, CASSIO_FORBIDDEN, CASSIO_TIMEOUT, CASSIO_REFUSED for a size limit, and the store's
+ * errors. Listeners are called synchronously, the first time before the promise resolves. Listeners
+ * share event objects, and must not change them.
  */
 export class SqlEngine {
   private readonly manager: ViewManager
@@ -73,8 +73,8 @@ export class SqlEngine {
   }
 
   /**
-   * Resolves when the view has all rows, also of these tables over keys. Requests wait for this by
-   * themselves.
+   * Resolves when the view has loaded all rows, including `tables`, which show key prefixes as SQL
+   * tables. Requests wait for this by themselves.
    */
   async ready(timeoutMs?: number, tables?: SqlTerms['tables']): Promise<void> {
     await this.manager.whenReady(this.requirementOf({ timeoutMs, tables }, undefined), () => {})
@@ -102,8 +102,8 @@ export class SqlEngine {
   }
 
   /**
-   * Returns the writes of `after` that only the view's freshness could prove, each as a list of its
-   * keys. The list is empty if the token names none that the caller may read.
+   * Returns the writes in `terms.after` that the view cannot yet prove it has, each as a list of
+   * its keys. The list is empty if the write's token names no key that the caller may read.
    */
   async unproven(terms: SqlTerms, access?: SqlAccess): Promise<string[][]> {
     const { deadline, after } = this.requirementOf(terms, access)
@@ -112,7 +112,7 @@ export class SqlEngine {
     )
   }
 
-  /** Returns the keys of those cells that may be newer than what the view has had. */
+  /** Returns the keys of the cells that may be newer than the versions that the view has seen. */
   async lacking(params: { readonly cells: Buffer; readonly timeoutMs: number }): Promise<Buffer[]> {
     return this.manager.whenReady({ tables: [], deadline: this.deadlineOf(params) }, ({ view }) =>
       unpackCells(params.cells).flatMap((cell) => (view.lacks(cell) ? [cellKey(cell, 0)] : [])),
@@ -120,22 +120,22 @@ export class SqlEngine {
   }
 
   /**
-   * Resolves when the view is current, and shows these keys as its store has them. That holds even
-   * if the store's watch does not report their versions.
+   * Rereads keys from the store, for changes that its watch may not report. Resolves when the view
+   * is current and shows the results.
    */
   async reread(params: { readonly keys: Buffer[]; readonly timeoutMs: number }): Promise<void> {
     const { manager } = this
     const deadline = this.deadlineOf(params)
     const current = () => ({ tables: [], deadline, currentMs: this.nowMs() })
-    // An older version that the watch brought after a read would undo a delete that it has found.
+    // Catch up first: a late, older version from the watch could undo a delete that a read found.
     await manager.whenReady(current(), ({ view }) => view.reread(params.keys))
     if (params.keys.length === 0) return
-    // The view may already be current up to this very moment.
+    // Let the clock advance, or the view could count as current before the reads are done.
     await sleep(manager.ports.timers, 1)
     await manager.whenReady(current(), () => {})
   }
 
-  /** Resolves when the view has the write. A partitioned view resolves at the deadline. */
+  /** Resolves when the view shows the write, or at the deadline if the view is cut off. */
   async write(params: SqlWriteParams, access?: SqlAccess): Promise<SqlWriteAnswer> {
     const statements = params?.statements
     if (!Array.isArray(statements) || statements.length > STATEMENTS_MAX) {
@@ -164,7 +164,7 @@ export class SqlEngine {
     )
   }
 
-  /** @returns undefined if the id is unknown, or the changes after `from` are forgotten. */
+  /** Resumes a subscription. Undefined if the id is unknown, or `from` is too old. */
   resume(
     params: SqlResumeParams,
     listener: (event: SqlEvent) => void,
@@ -206,14 +206,14 @@ export class SqlEngine {
     })
   }
 
-  /** Needs the permission to read `sql/.schema`, and the tables that get a column or index. */
+  /** Needs permission to read `sql/.schema` and each table that gets a new column or index. */
   async planSchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan> {
     return (await planChange(this.manager, params, access, this.deadlineOf(params))).plan
   }
 
   /**
-   * Also needs the permission to write `sql/.schema`, and the tables that are dropped or lose a
-   * column.
+   * Needs the permissions of `planSchema`, and permission to write `sql/.schema` and each table
+   * that is dropped or loses a column.
    */
   async applySchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan> {
     const { manager } = this
@@ -221,7 +221,7 @@ export class SqlEngine {
     const deadline = this.deadlineOf(params)
     const { plan, seen } = await applyChange(manager, params, access, deadline)
     await manager.untilSeen(seen, deadline)
-    // The change may have made a table too large, after which a new view is filled.
+    // If the change made a table too large, a new view is being filled. Wait for it.
     await manager.whenReady({ tables: [], deadline }, () => {}).catch(() => {})
     return { ...plan, seen: formatSeen(seen) }
   }
@@ -251,7 +251,6 @@ export class SqlEngine {
     }
   }
 
-  /** May be called twice. */
   close(): void {
     this.manager.view.close(new CassioError('CASSIO_CLOSED', 'the SQL view has been closed'))
   }

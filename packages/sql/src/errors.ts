@@ -1,6 +1,6 @@
 import { CassioError, formatBytes } from '@cassiopeia/protocol'
 
-/** The error for something that exceeds a limit of size. */
+/** The error for exceeding a size limit. */
 export function refused(message: string, advice: string): CassioError {
   return new CassioError('CASSIO_REFUSED', message, { advice })
 }
@@ -10,7 +10,7 @@ export function asCassioError(error: unknown): CassioError {
   return new CassioError('CASSIO_INTERNAL', String(error), {}, { cause: error })
 }
 
-/** A size for messages about limits: whole KiB, rounded up, or MiB however large it is. */
+/** Formats a size for error messages: whole KiB, rounded up, or MiB, but no larger unit. */
 export function formatKibOrMib(bytes: number): string {
   return formatBytes(bytes, ['KiB', 'MiB'], (count, unit) =>
     unit === 'KiB' ? Math.ceil(count) : Math.round(count * 10) / 10,

@@ -1,14 +1,15 @@
 /**
- * SQL over the cluster's data. Each row is a key. An engine keeps all rows in SQLite, and answers
- * from there. Nodes and clients use the same one, each with its own store.
+ * SQL over the cluster's data. Each row is stored under its own key. An engine copies all rows into
+ * an in-memory SQLite database, the view, and answers queries from there. Nodes and clients use the
+ * same engine, each with its own store of keys.
  *
- * - `engine` is the facade. `view-manager` holds its parts together.
- * - `ports` has the store, and `database` the port to SQLite, which `sqlite/` implements.
- * - `rows` says how rows are stored. `schema/` parses schemas, and plans their changes.
- * - `view/` keeps the database equal to the keys, and shows the rows of a write together.
- * - `statements/` checks and runs the statements of users. `access` has their permissions.
- * - `writes/` runs statements as a dry run, and commits the rows that they have changed.
- * - `unique/` enforces UNIQUE and AUTOINCREMENT, by further keys in the transaction of a write.
+ * - `engine` is the facade. `view-manager` owns the view and the parts that use it.
+ * - `ports` defines the store. `database` is the interface to SQLite, which `sqlite/` implements.
+ * - `rows` defines how rows are stored. `schema/` parses schemas, and plans their changes.
+ * - `view/` keeps SQLite equal to the keys, and makes the rows of one write visible together.
+ * - `statements/` checks and runs users' statements. `access` checks users' permissions.
+ * - `writes/` runs statements as a dry run on the view, and commits the changed rows to the store.
+ * - `unique/` enforces UNIQUE and AUTOINCREMENT, with extra keys in a write's transaction.
  * - `live/` keeps the results of subscriptions current.
  */
 export { SqlEngine } from './engine'

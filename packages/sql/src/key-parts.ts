@@ -2,11 +2,12 @@ import type { SqlValue } from '@cassiopeia/protocol'
 import type { Affinity, Collation } from './schema/schema'
 
 /**
- * How a value becomes a part of a key. Two values get the same part exactly if SQLite finds them
- * equal: 1 and 1.0 do, 1 and '1' do not, and 'a' and 'A' do under NOCASE.
+ * Encodes an SQL value as a part of a key. Two values get the same part exactly if SQLite finds
+ * them equal: 1 and 1.0 do, 1 and '1' do not, and 'a' and 'A' do under NOCASE.
  *
- * The usual kind of value of each affinity is written plainly. The other two have a tag, which no
- * plain part can begin with, because a colon in a text is escaped.
+ * A value is a number, a text or a BLOB. The kind that is usual for the column's affinity has no
+ * tag. The other two kinds begin with `n:`, `t:` or `x:`. An untagged part cannot begin like that,
+ * because a colon in a text is escaped.
  */
 
 type Tag = 'n' | 't' | 'x'
@@ -23,7 +24,7 @@ const INTEGER_LIMIT = 2 ** 63
 const NUMERIC_TEXT = /^[ \t-\r]*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?[ \t-\r]*(\0|$)/i
 
 /**
- * @param value Not NULL, and as its column holds it: the affinity has converted it already.
+ * @param value Not NULL, and already converted by the column's affinity.
  * @returns ASCII without a slash.
  */
 export function keyPart(value: SqlValue, affinity: Affinity, collation: Collation): string {
@@ -37,9 +38,7 @@ export function keyPart(value: SqlValue, affinity: Affinity, collation: Collatio
   return tag === USUAL[affinity] ? part : `${tag}:${part}`
 }
 
-/**
- * Returns a value that has this part, if any has. Otherwise it returns another value, or throws.
- */
+/** Inverts `keyPart`. For a part that `keyPart` never yields, returns some value or throws. */
 export function parseKeyPart(part: string, affinity: Affinity): SqlValue {
   const [tag, text] = part[1] === ':' ? [part[0], part.slice(2)] : [USUAL[affinity], part]
   if (tag === 't') return decodeURIComponent(text)
@@ -51,7 +50,7 @@ export function parseKeyPart(part: string, affinity: Affinity): SqlValue {
   return BigInt.asIntN(64, integer) === integer ? integer : number
 }
 
-/** Whether a column with this affinity would store a value that is not equal to this one. */
+/** Whether a column with this affinity would convert the value to an unequal value. */
 export function isConverted(value: SqlValue, affinity: Affinity): boolean {
   if (value === null || value instanceof Uint8Array || affinity === 'BLOB') return false
   if (typeof value === 'string') return affinity !== 'TEXT' && NUMERIC_TEXT.test(value)
@@ -66,7 +65,7 @@ function decimalOf(value: number | bigint | null): string {
   return String(isInteger ? BigInt(value) : value)
 }
 
-/** One text for all that a collation finds equal. */
+/** Returns the same text for all texts that the collation finds equal. */
 function folded(text: string, collation: Collation): string {
   if (collation === 'BINARY') return text
   if (collation === 'RTRIM') {

@@ -1,6 +1,6 @@
 /**
- * SQLite without the engine, for `cassio sql --import`. The command's bundle has only this part of
- * the package. Programs should not use it.
+ * Exports SQLite without the engine, so that the bundle of `cassio sql --import` needs no more of
+ * this package. Other programs should not use it.
  */
 export { type Database, DatabaseError, quoted, type Statement } from './database'
 export { openLocalDatabase } from './sqlite/sqlite-database'

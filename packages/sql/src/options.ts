@@ -10,9 +10,7 @@ export interface SqlLimits {
   readonly resultRowsMax: number
   /** How large a result may be. Default 64 MiB. */
   readonly resultBytesMax: number
-  /**
-   * The time limit of requests that name none, and of each run of a subscription. Default 10,000.
-   */
+  /** The time limit of requests without their own, and of subscription runs. Default 10,000. */
   readonly timeoutMs: number
   /** How many different subscriptions there may be. Default 10,000. */
   readonly subscriptionsMax: number
@@ -31,16 +29,16 @@ export const SQL_DEFAULTS: SqlLimits = Object.freeze({
 })
 
 export interface SqlOptions extends Partial<SqlLimits> {
-  /** Tables over these prefixes stay open while they are not used, so `queryNow` has them. */
+  /** Tables over key prefixes that stay loaded even while unused, so `queryNow` can read them. */
   readonly keptTables?: Readonly<Record<string, string>> | undefined
-  /** Called with each failure after which the view tries again. */
+  /** Called with each failure that the view will retry. */
   readonly onProblem?: ((error: Error) => void) | undefined
 }
 
-/** The length of one statement, or of a schema. */
+/** The maximum length of one statement, or of a schema. */
 export const SQL_BYTES_MAX = MIB
-/** The size of a text, a BLOB or a row, also while a statement computes it. */
+/** The maximum size of a text, a BLOB or a row, including intermediate results. */
 export const VALUE_BYTES_MAX = 4 * MIB
-/** A write is one transaction of the cluster, and has its limits. */
+/** An SQL write is one transaction of the cluster, so a transaction's limits apply. */
 export const WRITE_KEYS_MAX = 1_024
 export const WRITE_BYTES_MAX = MIB

@@ -9,28 +9,26 @@ export interface SqlPorts {
   readonly tuning?: Tuning | undefined
 }
 
-/** A key as an atomic read finds it. */
+/** The result of reading a key at SERIAL. */
 export interface FoundKey {
-  /** The stamp of the key's last change, as the call 'serial' answers it. */
+  /** The stamp of the key's last change. */
   readonly stamp: StampText
   readonly value: StoredValue | undefined
 }
 
-/** The keys of the cluster. Nodes and clients each have their own. */
+/** The engine's access to the cluster's keys. Nodes and clients implement it differently. */
 export interface SqlStore {
-  /** The keys with a prefix. The source must have `reads`. */
+  /** Returns a mirror source for the keys with a prefix. The source must have `reads`. */
   source(prefix: Buffer): MirrorSource
   /** Reads a key at SERIAL. */
   read(key: Buffer, timeoutMs: number): Promise<FoundKey>
   /**
-   * Does what the call 'transaction' does.
-   * @param access The very object that `write` or `applySchema` got. A node finds the caller by it,
-   *   and refuses a commit without it.
-   * @returns false if a key is no longer as it was read. Nothing was written then.
+   * Commits a transaction, like the protocol's call 'transaction'.
+   * @param access The same object that was passed to `write` or `applySchema`. A node identifies
+   * the caller by this object, and refuses a commit without it.
+   * @returns false if a key has changed since it was read. Nothing was written then.
    */
   commit(params: TransactionParams, timeoutMs: number, access?: SqlAccess): Promise<boolean>
-  /**
-   * Fails as `FeatureGate.require` does. Absent in the store of a client, which applies no schemas.
-   */
+  /** Fails if the cluster's feature level is lower. Absent in clients, which apply no schemas. */
   requireLevel?(level: number, feature: string): Promise<void>
 }

@@ -13,49 +13,49 @@ import { isConverted, keyPart, parseKeyPart } from './key-parts'
 import type { Column, Table } from './schema/schema'
 
 /**
- * How rows are stored: see docs/internals/formats/sql.md. The keys of rows are ASCII, so a key and
- * its name in a mirror are the same string.
+ * Encodes rows. A row is a MessagePack map of its columns, under the key `sql/TABLE/KEY`: see
+ * docs/internals/formats/sql.md. These keys are ASCII, so a key equals its name in a mirror.
  */
 
 export const SQL_PREFIX: string = KEY_KINDS.sql.prefix
 export const SCHEMA_KEY: string = SQL_SCHEMA_KEY.toString()
 export const WRITE_ID_BYTES = 8
 const MARK_FIELD = ''
-/** The item of the mark's field that names the columns of `Row.reals`. */
+/** The index, in the array in `MARK_FIELD`, of the list of column names for `Row.reals`. */
 const REALS_AT = 3
 
 /** The values of a row, in the order of its table's columns. */
 export type Row = readonly SqlValue[] & {
-  /** The positions of whole numbers that are REALs, in columns for which `keepsReals` holds. */
+  /** The columns whose whole number is a REAL, such as 1.0. Only where `keepsReals` holds. */
   readonly reals?: readonly number[]
 }
-/** A stored map. */
+/** A row's stored MessagePack map, decoded. */
 export type Fields = Readonly<Record<string, unknown>>
 
-/** Says that a version was written together with those of other keys. */
+/** Stored in each row of a write that changes several keys, so that views show them together. */
 export interface WriteMark {
-  /** In hexadecimal. */
+  /** Random bytes in hexadecimal, the same in all rows of the write. */
   readonly writeId: string
   /** How many keys the write has changed. */
   readonly count: number
-  /** The stamp of the value that this one has replaced. Empty if the key had none. */
+  /** The stamp of the key's previous value. Empty if the key had no value. */
   readonly replaced: StampText
 }
 
 export type ParsedRow =
   | {
-      /** Its generated columns are NULL, and no affinity has converted its values yet. */
+      /** Generated columns are NULL here, and no affinity has converted the values yet. */
       readonly row: Row
-      /** Whether the value has no fields besides the columns, and none that SQLite converts. */
+      /** Whether the stored map has no extra fields, and no value that SQLite converts. */
       readonly isWhole: boolean
-      /** The columns that the value lacks, if any. */
+      /** The columns that are missing from the stored map, if any. */
       readonly lacked: readonly string[] | undefined
     }
-  /** Without a reason, the value stands for a deleted row. */
+  /** `reason` says why the value is not a valid row. No reason: it marks a deleted row. */
   | {
       readonly row?: undefined
       readonly reason: string | undefined
-      /** Set if the row's only fault is that another has one of its unique values. */
+      /** Set if the row's only fault is that another row has the same UNIQUE value. */
       readonly hasCollided?: boolean
     }
 
@@ -63,7 +63,7 @@ export function prefixOf(table: string): string {
   return `${SQL_PREFIX}${encodeURIComponent(table)}/`
 }
 
-/** @returns the table in a key below `SQL_PREFIX`; empty if there is none. */
+/** Returns the table name in a key that begins with `SQL_PREFIX`, or '' if there is none. */
 export function tableIn(name: string): string {
   const end = name.indexOf('/', SQL_PREFIX.length)
   const part = end < 0 ? '' : name.slice(SQL_PREFIX.length, end)
@@ -87,7 +87,7 @@ export function rowKey(table: Table, key: readonly SqlValue[]): string {
   return name
 }
 
-/** Returns values that are equal to the primary key; undefined if no row can have this key. */
+/** Returns the primary key's values, up to collation; undefined if no row can have this key. */
 export function parseRowKey(table: Table, name: string): SqlValue[] | undefined {
   const parts = name.slice(table.prefix.length).split('/')
   if (parts.length !== table.key.length) return undefined
@@ -164,8 +164,8 @@ export function parseRow(table: Table, name: string, fields: Fields | undefined)
 }
 
 /**
- * @param row Undefined for a deleted row, which needs a mark.
- * @param kept The map that the key had. Its fields that are not columns stay.
+ * @param row Undefined for a deleted row, which needs a `mark`.
+ * @param kept The key's previous map. Its fields that are not columns are preserved.
  * @param lacked Columns to leave out.
  */
 export function encodeRow(
@@ -196,12 +196,12 @@ export function encodeRow(
   return Buffer.from(pack(fields))
 }
 
-/** Whether a column stores 1.0 as it is, where others convert it. */
+/** Whether a column keeps 1.0 and 1 distinct. Other columns convert them by their affinity. */
 export function keepsReals({ affinity, isTyped, type }: Column): boolean {
   return affinity === 'BLOB' && (!isTyped || type === 'ANY')
 }
 
-/** Whether a row that lacks the column has the same value with both definitions. */
+/** Whether two definitions of a column give the same value to a stored row that lacks it. */
 export function haveSameFill(a: Column, b: Column): boolean {
   if (a.fill === undefined || b.fill === undefined) return a.fill === b.fill
   return fingerprint([a.fill]) === fingerprint([b.fill]) && a.isFillReal === b.isFillReal
@@ -237,7 +237,7 @@ export function memoryOfValues(values: readonly SqlValue[]): number {
   return bytes
 }
 
-/** Decoders rename a field `__proto__`. No other column can have its name in upper case. */
+/** Decoders rename a field `__proto__`. `__PROTO__` is free, as column names ignore case. */
 function fieldOf(column: string): string {
   return column === '__proto__' ? '__PROTO__' : column
 }

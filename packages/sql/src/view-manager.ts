@@ -14,7 +14,7 @@ import { View, type ViewOwner } from './view/view'
 import { hasSeen, type SeenToken } from './writes/seen'
 import type { WriterOwner } from './writes/writer'
 
-/** The state of the view that a request waits for. */
+/** What a request needs from the view before it can run. */
 export interface ViewRequirement {
   readonly tables: KeyTableNames
   readonly deadline: Deadline
@@ -26,7 +26,7 @@ export interface ViewRequirement {
 /** A failure to reach the cluster is reported for this long. */
 const PROBLEM_MS = 10_000
 
-/** Owns the view, replaces it when it is outdated, and wakes the requests that wait for it. */
+/** Owns the view (the SQLite copy of the tables), replaces it if outdated, and wakes requests. */
 export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
   readonly oversized: OversizedTables
   readonly subscriptions = new Subscriptions(this)
@@ -51,7 +51,7 @@ export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
     return this.statements.view
   }
 
-  /** @param quotesSchema Whether the text may name the tables and columns of a faulty schema. */
+  /** Describes the current problem, if any. Only with `quotesSchema` may it quote the schema. */
   problemFor(quotesSchema: boolean): string | undefined {
     const { lastProblem, view } = this
     if (!quotesSchema && view.schemaProblem !== undefined) return `${SCHEMA_KEY} cannot be used`
@@ -59,7 +59,10 @@ export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
     return view.error?.message ?? view.schemaProblem ?? (isRecent ? lastProblem.message : undefined)
   }
 
-  /** @throws the error with which the view, or one of the tables, has ended. */
+  /**
+   * Returns the statement runner, or undefined while the view or one of `tables` is loading.
+   * @throws the error with which the view, or one of the tables, has ended.
+   */
   readyFor(tables: KeyTableNames): Statements | undefined {
     if (this.view.db.isBroken) this.view.outdate()
     const { view } = this
@@ -73,7 +76,7 @@ export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
     return isReady ? this.statements : undefined
   }
 
-  /** Waits for the view, and calls `run` synchronously after the check that finds it ready. */
+  /** Waits until the view meets the requirement, and calls `run` before the view can change. */
   async whenReady<Result>(
     requirement: ViewRequirement,
     run: (statements: Statements) => Result,
@@ -148,7 +151,7 @@ export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
     try {
       this.options.onProblem?.(error)
     } catch {
-      // The view must continue.
+      // An error in the user's callback must not stop the view.
     }
   }
 
@@ -173,7 +176,6 @@ export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
   }
 }
 
-/** More requests than this cannot wait for the view. */
 const WAITERS_MAX = 20_000
 
 /** Requests that wait until the view has caught up. */
@@ -183,7 +185,7 @@ class Waiters {
   constructor(private readonly ports: SqlPorts) {}
 
   /**
-   * Waits until `isDone` returns true. It is called after each `wake`.
+   * Waits until `isDone` returns true. `isDone` is called now, and after each `wake`.
    * @returns false if that has not happened by `endMs`.
    * @throws what `isDone` throws; CassioError CASSIO_OVERLOADED.
    */

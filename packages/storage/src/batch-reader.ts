@@ -1,4 +1,4 @@
-/** How an append-only file frames its batches: each has a header that begins with a magic. */
+/** How an append-only file frames its batches: each has a header that starts with magic bytes. */
 export interface BatchFraming<Header extends object> {
   readonly magic: Buffer
   readonly headerBytes: number
@@ -6,7 +6,8 @@ export interface BatchFraming<Header extends object> {
   readonly shortHeader: string
   readonly shortBatch: string
   /**
-   * Decodes the header at `bytes[at]`, which is at `offset` in the file, without its checksum.
+   * Decodes the header at `bytes[at]`, which is at `offset` in the file. Does not verify the
+   * checksum.
    * @returns the header, or why no batch can begin here.
    */
   decode(bytes: Buffer, at: number, offset: number): Header | string
@@ -17,7 +18,7 @@ export interface BatchFraming<Header extends object> {
 }
 
 /**
- * The outcome of examining a batch. Nothing is allocated for it, so its type tells the cases apart:
+ * The outcome of examining a batch. To avoid an allocation, the value's type tells the cases apart:
  *
  * - an object: the header of an intact batch;
  * - a string: why the batch is damaged;
@@ -31,9 +32,9 @@ const NO_BYTES = Buffer.alloc(0)
  * Finds and verifies the batches of an append-only file, through a window of its bytes. Pure: the
  * caller reads the bytes that `examine` asks for, and passes them to `setWindow`.
  *
- * The caller also decides what follows damage. The commit log stops, because later writes must not
- * be applied without earlier ones. Hints are independent of each other, so they continue with
- * `search`.
+ * The caller also decides what to do after damage. The commit log stops, because later writes must
+ * not be applied without earlier writes. Hints are independent of each other, so the reader of a
+ * hint file continues with `search`.
  */
 export class BatchReader<Header extends object> {
   /** The window, and its offset in the file. */
@@ -51,7 +52,6 @@ export class BatchReader<Header extends object> {
     return this.offset + this.bytes.length
   }
 
-  /** Replaces the window by these bytes, which are at `offset` in the file. */
   setWindow(offset: number, bytes: Buffer): void {
     this.offset = offset
     this.bytes = bytes
@@ -82,13 +82,13 @@ export class BatchReader<Header extends object> {
     return framing.verify(bytes, at, header, this.seed) ?? header
   }
 
-  /** Returns the next offset after `damagedAt` at which a batch may begin. `examine` decides. */
+  /** Returns the next offset after `damagedAt` where a batch may begin. Check it with `examine`. */
   search(damagedAt: number): number {
     const { magic } = this.framing
     const from = damagedAt + 1
     if (from < this.offset) return from
     const found = this.bytes.indexOf(magic, from - this.offset)
-    // The last bytes of the window may be the beginning of a magic.
+    // The window may end in the middle of the magic bytes.
     return found < 0 ? Math.max(from, this.end - magic.length + 1) : this.offset + found
   }
 

@@ -1,4 +1,4 @@
-/** The names of a store's numbered files: 16 digits, and an ending for each kind. Pure. */
+/** The names of a store's numbered files: 16 digits, and an extension for each kind. Pure. */
 
 const DIGITS = 16
 const NAME = /^(\d{16})\.(\w+)$/
@@ -31,7 +31,6 @@ function nameOf(number: number, ending: string): string {
   return `${String(number).padStart(DIGITS, '0')}.${ending}`
 }
 
-/** @returns undefined unless this is the name of a numbered file with that ending. */
 function numberOf(name: string, ending: string): number | undefined {
   const match = NAME.exec(name)
   return match?.[2] === ending ? Number(match[1]) : undefined

@@ -30,7 +30,6 @@ function syncFailed(cause: unknown): Error {
   return Object.assign(new Error(message, { cause }), { code: SYNC_FAILED })
 }
 
-/** Removes a file, if it exists. */
 export async function removeIfThere(disk: Disk, path: string): Promise<void> {
   await unlessMissing(disk.unlink(path))
 }

@@ -1,6 +1,6 @@
 import type { Disk, DiskFile, DiskLock } from '@cassiopeia/env'
 
-/** A disk that wraps the files of another one, and passes all other calls on. */
+/** The base for a disk that wraps another disk's files, and forwards all other calls to it. */
 export abstract class ForwardingDisk implements Disk {
   constructor(protected readonly disk: Disk) {}
 

@@ -1,15 +1,16 @@
 /**
- * One node's durable, ordered map of cells. It may be much larger than memory.
+ * One node's storage engine: a durable, ordered map of cells, built as an LSM tree. A cell is one
+ * version of a key, with its stamp. The data may be much larger than memory.
  *
- * - `open-store` builds a store from `options` and ports.
- * - `store` is the contract that servers use; `engine/` implements it.
+ * - `open-store` builds a store from `options` and ports (disk, clock, threads).
+ * - `store` is the interface that servers use; `engine/` implements it.
  * - `key-value/` is the API for programs that embed the store.
- * - `commit-log/` makes writes durable.
+ * - `commit-log/` is the write-ahead log.
  * - `batch-reader` finds the intact batches of an append-only file, such as the log.
- * - `memtable/` holds the newest cells, `table/` all others, in sorted files.
+ * - `memtable/` holds the newest cells. `table/` holds all others, in sorted files.
  * - `delete-log/` decides when a tombstone may be purged.
- * - `merge/` merges sorted cells, `compaction/` picks the tables to merge, `jobs/` runs that work
- *   on threads.
+ * - `merge/` merges sorted cells, `compaction/` picks the tables to merge, and `jobs/` runs that
+ *   work on threads.
  * - `digest/` hashes partitions, so that replicas can compare them.
  * - `manifest/` lists the live files.
  * - `values/` reads and writes large values outside tables.

@@ -1,18 +1,18 @@
 import type { Clock } from '@cassiopeia/env'
 
-/** After a write by the event loop that took longer than this, threads write for `PAUSE_MS`. */
+/** If a write on the event loop takes longer than this, threads do all writes for `PAUSE_MS`. */
 const WRITE_MS_MAX = 4
 const PAUSE_MS = 1_000
 
 /**
- * Decides whether the event loop itself writes to a file. A small write goes only to the system's
- * cache, and costs less than waking a thread. But when the system delays writers, the event loop
- * must not be blocked for long, so each write is measured.
+ * Decides whether the event loop itself writes to a file. A small write goes only to the page
+ * cache, and costs less than waking a thread. But the kernel may throttle writers, and the event
+ * loop must not block for long, so each write is timed.
  */
 export class InlineWrites {
   private fromMs = 0
 
-  /** @param bytesMax Threads do all larger writes. */
+  /** @param bytesMax Larger writes always go to a thread. */
   constructor(
     private readonly clock: Pick<Clock, 'monotonicMs'>,
     private readonly bytesMax: number,

@@ -47,7 +47,7 @@ export async function openCellStore(options: StoreOptions, ports: StorePorts): P
       return await openLocked(settings, options.featureLevelMax ?? Infinity, ports, lock)
     } catch (error) {
       await lock.release().catch((failure: unknown) => {
-        // This error is ignored, because the first one explains the failure.
+        // Only log this error: the first error explains why opening failed.
         ports.logger.warn('lock not released', { error: messageOf(failure) })
       })
       throw error
@@ -102,7 +102,7 @@ async function openLocked(
     replayer.finish()
     const { memtables } = replayer
     await tables.removeOrphans()
-    // The level rises this late so that a store that fails to open keeps its way back.
+    // Raise the level last, so that older releases can still read a store that failed to open.
     await tables.raiseFeatureLevel(settings.featureLevelMax)
     const recovered = {
       ...report,
@@ -132,8 +132,8 @@ async function openLocked(
 }
 
 /**
- * Refuses to work below a level that a store has, because the option would promise a way back that
- * no longer exists.
+ * Refuses a `featureLevelMax` below the store's level. The option promises that a downgrade stays
+ * possible, which is no longer true then.
  * @throws CassioError CASSIO_CONFIG.
  */
 export function checkFeatureLevelMax(directory: string, level: number, max: number): void {

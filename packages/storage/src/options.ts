@@ -43,12 +43,13 @@ export interface StoreOptions {
    */
   readonly rewriteLivePercentMax?: number | undefined
   /**
-   * Values of this size or more are written once, to the commit log, and stay in its files, or move
-   * to value files. Tables refer to them. 0 (never) to 16 MiB; default 4,096. With
-   * `compression: 'deflate'` all values lie in tables, because only tables are compressed.
+   * Values of this size or more are kept outside tables, which only refer to them. They are written
+   * once, to the commit log, and stay in its files or move to value files. 0 (never) to 16 MiB;
+   * default 4,096. With `compression: 'deflate'` all values are in tables, because only tables are
+   * compressed.
    */
   readonly valueFileBytesMin?: number | undefined
-  /** A log file of this size takes no further batch. 1 KiB to 1 GiB; default 64 MiB. */
+  /** A log file of this size is full, and a new file is begun. 1 KiB to 1 GiB; default 64 MiB. */
   readonly segmentBytes?: number | undefined
   /**
    * Bytes of writes that are not acknowledged yet; further writes are refused. 1 KiB to 1 GiB;
@@ -57,16 +58,15 @@ export interface StoreOptions {
   readonly pendingBytesMax?: number | undefined
   /**
    * The event loop itself writes batches of up to this size to the log, as long as each such write
-   * takes only a few milliseconds. This allows more writes per second. But when the system delays
-   * writers, as it does while it syncs other files, the event loop is blocked for as long: 300 ms
-   * have been measured. 0 to 1 MiB; default 0: another thread writes.
+   * takes only a few milliseconds. This allows more writes per second. But when the operating
+   * system delays writers, as it does while it syncs other files, the event loop is blocked too:
+   * 300 ms have been measured. 0 to 1 MiB; default 0: another thread writes.
    */
   readonly inlineWriteBytesMax?: number | undefined
   /**
-   * Whether the event loop itself reads blocks of tables for `get` and `has` while such reads are
-   * quick, that is, while the system's cache has the blocks. A read then takes microseconds, a
-   * fraction of what another thread costs. After slow reads, threads read for a while. Default
-   * true; false: always threads.
+   * Whether the event loop itself reads table blocks for `get` and `has`, as long as the page cache
+   * makes such reads quick. A read then takes microseconds, a fraction of the cost of using another
+   * thread. After slow reads, threads take over for a while. Default true; false: always threads.
    */
   readonly readInPlace?: boolean | undefined
   /**
@@ -94,26 +94,26 @@ export interface StoreOptions {
   /** Bytes that compaction may read and write in a second. 0 (no limit) to 2^40; default 0. */
   readonly compactionBytesPerSecondMax?: number | undefined
   /**
-   * Only removals are accepted while the disk has less free space than this, or than merges need. 0
-   * (no reserve) to 1 TiB; default 64 MiB.
+   * The disk's reserve. While free space is below this, or below what merges need, only deletes are
+   * accepted. 0 (no reserve) to 1 TiB; default 64 MiB.
    */
   readonly diskReserveBytes?: number | undefined
   /**
-   * Tables and value files that stay open. Others are opened for each read, which costs some
-   * microseconds. 1 to 1,048,576; default 256.
+   * How many tables and value files stay open. Other files are opened for each read, which costs
+   * some microseconds. 1 to 1,048,576; default 256.
    */
   readonly openFilesMax?: number | undefined
   /**
-   * The store rises to this feature level when it opens, and is refused if it has a higher one.
-   * Versions without that level can never open it again. 0 to 2. By default a store keeps its
-   * level, which is 0 for a new one.
+   * Opening raises the store to this feature level, and fails if the store's level is higher.
+   * Releases without that level can never open the store again. 0 to the highest level of this
+   * release. By default a store keeps its level, which is 0 for a new store.
    */
   readonly featureLevelMax?: number | undefined
   /** Number of partitions. 1 to 2^24; default 1. */
   readonly partitions?: number | undefined
   /**
-   * Lets a store of feature level 5 use further partitions, up to this number. Unlike `partitions`
-   * it is not stored, and unused ones cost nothing. Up to 2^24; default 0: no further ones.
+   * Lets a store of feature level 5 use more partitions, up to this number. Unlike `partitions` it
+   * is not stored, and unused partitions cost nothing. Up to 2^24; default 0: no extra partitions.
    */
   readonly partitionsMax?: number | undefined
   /**
@@ -121,12 +121,13 @@ export interface StoreOptions {
    * `bytes[from..to)`, which is valid during the call only. Default: partition 0 for all keys.
    */
   readonly partitionOf?: PartitionOf | undefined
-  /** Replaces `partitionOf` for the cells in the log below feature level 3. Default: the same. */
+  /** Used instead of `partitionOf` to replay the log below feature level 3. Default: the same. */
   readonly earlierPartitionOf?: PartitionOf | undefined
   /**
-   * Chooses the beginnings of keys by which scans for a prefix skip partitions, from feature level
-   * 2 on. Each table stores its rules, so they may change at any time. Default: all keys are text;
-   * with a single partition, no rules.
+   * Chooses which key prefixes ("beginnings") tables record, so that a prefix scan can skip
+   * partitions, from feature level 2 on. Each table stores the rules that it was written with, so
+   * the rules may change at any time. Default: all keys are text; with a single partition, no
+   * rules.
    */
   readonly beginnings?: readonly BeginningRule[] | undefined
   /** The rule by which tombstones are purged. Default: the rule of a store without replicas. */
@@ -148,11 +149,11 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
 
-/** The largest memtable, as a share of the memory: there may be three, and a copy for the flush. */
+/** The largest memtable, as a share of memory. Three may exist, plus a copy for the flush. */
 const MEMTABLE_SHARE = 1 / 8
 /**
- * The largest `pendingBytesMax`, as a share of the memory: pending cells lie in memtables, in
- * addition to the size at which these are full.
+ * The largest `pendingBytesMax`, as a share of the memory. Pending cells are stored in memtables,
+ * on top of `memtableBytes`.
  */
 const PENDING_SHARE = 1 / 16
 const PENDING_BYTES_MIN = MIB

@@ -57,7 +57,7 @@ export async function writeRecord(disk: Disk, path: string, payload: Buffer): Pr
   header.writeUInt32BE(payload.length, 8)
   header.writeUInt32BE(crcOf(header, payload), CRC_AT)
   const aside = `${path}.aside`
-  // A crash before the rename leaves this file.
+  // An earlier crash before the rename may have left this file.
   await removeIfThere(disk, aside)
   const file = await disk.open(aside, 'create')
   try {

@@ -10,22 +10,23 @@ export const Visit = Object.freeze({ next: 0, nextPartition: 1, stop: 2 })
 export type Visit = (typeof Visit)[keyof typeof Visit]
 
 /**
- * One node's durable map of cells, ordered by (partition, key). For each key it keeps the cell that
- * `reconcile` prefers. It does not know of a cluster.
+ * One node's durable map of cells, ordered by (partition, key). A cell is one version of a key. For
+ * each key the store keeps the cell that wins by `reconcile`, normally the one with the highest
+ * stamp. It knows nothing of the cluster.
  *
- * Frequent calls take an offset in a buffer, a sink and a token, instead of objects and promises.
- * The store calls the sink's methods with the token, so an operation allocates nothing.
+ * To avoid allocations, frequent calls use no objects or promises. They take a cell as an offset in
+ * a buffer, a sink with callbacks, and a token: a number that the store passes back to the sink.
  */
 export interface CellStore {
   /**
-   * Writes a cell. Copies its bytes before it returns, writes them to the commit log with the other
-   * cells of this turn of the event loop, and then calls `sink.onWritten` or `sink.onWriteFailed`
-   * once, never before it returns. A cell becomes visible to `read` once it is as durable as the
-   * sync mode promises. Cells become visible in the order in which they were given.
+   * Writes a cell. The bytes are copied before this call returns, and go to the commit log with the
+   * other cells of this event loop turn. Then `sink.onWritten` or `sink.onWriteFailed` is called
+   * once, never synchronously. A cell becomes visible to `read` once it is as durable as the sync
+   * mode promises. Cells become visible in the order of the calls.
    *
    * @param cell A valid cell at `cell[at]`: `cellFault` found nothing.
    * @param hash `keyHash` of the cell's key.
-   * @param partition What `options.partitionOf` returns for it.
+   * @param partition What `options.partitionOf` returns for the key.
    */
   write(
     cell: Buffer,
@@ -37,9 +38,9 @@ export interface CellStore {
   ): void
 
   /**
-   * Reserves `size` bytes where `write` would copy a cell to, which saves that copy.
+   * Reserves `size` bytes at the place to which `write` would copy a cell, which saves that copy.
    * Encode the cell there, in `reservedBuffer`, and pass it to `write` before any other cell. The
-   * store does not move or change it before it calls the sink.
+   * store does not move or change the cell before it calls the sink.
    * @returns the offset in `reservedBuffer`; -1 when the cell must be encoded elsewhere this time.
    */
   reserve(size: number): number
@@ -49,7 +50,7 @@ export interface CellStore {
   /** @deprecated The former name of `reservedBuffer`. */
   readonly roomBuffer: Buffer | undefined
 
-  /** Whether only removals are accepted, because the disk has no more than its reserve free. */
+  /** Whether only deletes are accepted, because free space is down to the disk's reserve. */
   readonly diskFull: boolean
 
   /**
@@ -71,9 +72,9 @@ export interface CellStore {
   group(bytes: number, give: () => void, isRemoval?: boolean): CassioError | undefined
 
   /**
-   * Looks up the newest cell of the key `key[from..to)`, which may be a tombstone or expired, and
-   * calls `sink.onRead` or `sink.onReadFailed` once: before it returns when the answer is in
-   * memory, later when a file must be read. The key is copied before it returns.
+   * Looks up the newest cell of the key `key[from..to)`, which may be a tombstone or expired. Calls
+   * `sink.onRead` or `sink.onReadFailed` once: synchronously if the answer is in memory, later if a
+   * file must be read. The key is copied before this call returns.
    */
   read(
     key: Buffer,
@@ -101,8 +102,8 @@ export interface CellStore {
   ): boolean
 
   /**
-   * Whether more reads wait for the disk than it can serve soon. `read` still queues further ones;
-   * a caller that serves clients should use `readNow` meanwhile, and refuse what that cannot answer.
+   * Whether more reads wait for the disk than it can serve soon. `read` still queues more. A caller
+   * that serves clients should use `readNow` meanwhile, and refuse the reads that it declines.
    */
   readonly isBehindWithReads?: boolean
 
@@ -117,16 +118,16 @@ export interface CellStore {
 
   /**
    * Announces reads of the keys with the first `count` of these hashes, at most 64. Loads the
-   * memory that they need together, which costs a fraction of loading it read by read.
+   * memory for all those lookups together, which is much cheaper than loading it read by read.
    */
   prefetch(hashes: Float64Array, count: number): void
 
   /**
    * Lets the caller keep a cell without a copy, for instance to send it. May only be called by
-   * `onRead`, with the cell that it was given.
-   * @returns whether the cell's memory stays unchanged for as long as it is referred to. A view of
-   *   one cell keeps up to some megabytes around it from being freed, so the caller must bound how
-   *   many it keeps for long.
+   * `onRead`, with the cell that `onRead` was given.
+   * @returns whether the cell's memory stays unchanged for as long as it is referenced. One lent
+   * cell can keep some megabytes around it from being freed, so the caller must bound how many
+   * cells it keeps for long.
    */
   lend(cell: Buffer): boolean
 
@@ -148,12 +149,12 @@ export interface CellStore {
   ): void
 
   /**
-   * Reads the first page of a range in one partition, forwards or backwards: the newest cell of each
-   * key. Calls `sink.onRange` or `sink.onRangeFailed` once: before it returns when the answer is in
-   * memory, otherwise later. The range is copied before it returns.
+   * Reads the first page of a range in one partition, forwards or backwards: the newest cell of
+   * each key. Calls `sink.onRange` or `sink.onRangeFailed` once: synchronously if the answer is in
+   * memory, otherwise later. The range is copied before this call returns.
    *
-   * The page shows the store at one moment between the call and the answer, so it has all cells of
-   * a `group` that it covers, or none. Each page has its own moment.
+   * The page shows the store at one moment between the call and the answer. So it has either all or
+   * none of a `group`'s cells in its range. Each page has its own moment.
    */
   readRange(range: ShortRange, sink: RangeSink, token: number): void
 
@@ -208,26 +209,26 @@ export interface CellStore {
   compact(): Promise<void>
 
   /**
-   * Makes `directory` a copy of all that was visible at the call, by hard links, which take no
-   * space as long as this store has the same tables. `directory` must be on the same file system,
-   * and must be empty or not exist. The copy opens like any store.
+   * Makes `directory` a copy of all that was visible at the call. The copy uses hard links, which
+   * take no space while this store has the same tables. `directory` must be on the same file
+   * system, and must be empty or not exist. The copy opens like any store.
    * @throws CassioError CASSIO_STORAGE.
    */
   snapshot(directory: string): Promise<void>
 
   /**
-   * Flushes the full memtables, so that a `hold` that follows soon finds memory for a new one.
+   * Flushes the full memtables, so that a `hold` soon afterwards has memory for a new memtable.
    * @throws as `flush` does.
    */
   prepareHold(): Promise<void>
 
   /**
-   * Commits the pending writes, and then no more until the hold is released, as if the disk were
-   * slow. Reads go on, and writes wait in memory. The hold touches no file.
+   * Commits the pending writes, and then pauses commits until the hold is released, as if the disk
+   * were slow. Reads go on, and writes wait in memory. The hold touches no file.
    *
    * @param limitMs The store releases the hold itself after this time.
-   * @throws CassioError CASSIO_OVERLOADED if another hold is under way, or memory has no space for
-   *   a new memtable; CASSIO_STORAGE, CASSIO_CLOSED.
+   * @throws CassioError CASSIO_OVERLOADED if another hold is under way, or there is no memory for a
+   * new memtable; CASSIO_STORAGE, CASSIO_CLOSED.
    */
   hold(limitMs: number): Promise<StoreHold>
 
@@ -261,23 +262,23 @@ export interface CellStore {
   sync(): Promise<void>
 
   /**
-   * Tells the store that `TombstoneProof.proofs` covers more than when the store last asked, so
-   * that it looks for tombstones to purge. That reads and rewrites the part of the delete log that
-   * has been applied to all data, so do not call it for every single partition. It also flushes
-   * if the tombstones in memory have deleted about a memtable's worth of data on disk.
+   * Tells the store that `TombstoneProof.proofs` has advanced, so that the store looks for
+   * tombstones to purge. That reads and rewrites the part of the delete log (the tables of
+   * tombstones) that has been applied to all data, so do not call it for every single partition. It
+   * also flushes if the tombstones in memory have deleted about a memtable's worth of data on disk.
    */
   proofsMoved(): void
 
   /**
-   * Removes every cell of these partitions, tombstones included. Once it has resolved, reads and
-   * scans that begin then find none of these cells, and none comes back, whatever fails later.
-   * Cells written after that stay; cells written during the call may stay or go. A crash during the
-   * call leaves either all cells or none. When the call fails, any part may be left: call it again.
+   * Removes every cell of these partitions, tombstones included. Once the call has resolved, new
+   * reads and scans find none of these cells, and none comes back, whatever fails later. Cells
+   * written after that stay; cells written during the call may stay or go. A crash during the call
+   * leaves either all cells or none. If the call fails, any part may be left: call it again.
    *
-   * It is quick because it writes no tables. Merges free the space, on their own once enough was
-   * dropped. Partitions without cells cost only a look-up.
+   * The call is quick because it writes no tables. Merges free the space, and start by themselves
+   * once enough was dropped. Partitions without cells cost only a look-up.
    * @throws RangeError when a partition does not exist; CassioError CASSIO_STORAGE,
-   *   CASSIO_DISK_FULL, CASSIO_CLOSED.
+   * CASSIO_DISK_FULL, CASSIO_CLOSED.
    */
   drop(partitions: readonly number[]): Promise<void>
 
@@ -289,14 +290,14 @@ export interface CellStore {
    */
   damagedPartitions(): Promise<number[]>
 
-  /** The feature level in the manifest. No program without it opens the directory. */
+  /** The feature level in the manifest. A release that lacks this level cannot open the store. */
   readonly featureLevel: number
 
   /**
-   * Writes a feature level into the manifest, unless it has one at least as high. Resolves when
-   * that is durable. It cannot be undone.
+   * Raises the feature level in the manifest, unless it is that high already. Resolves when the
+   * level is durable. It cannot be undone.
    * @throws RangeError when this version has no such level; CassioError CASSIO_STORAGE,
-   *   CASSIO_DISK_FULL, CASSIO_CLOSED.
+   * CASSIO_DISK_FULL, CASSIO_CLOSED.
    */
   raiseFeatureLevel(level: number): Promise<void>
 
@@ -313,8 +314,8 @@ export interface CellStore {
 export interface StorePin {
   /**
    * Like `CellStore.scanRange`.
-   * @param aboveMs Cells with stamps up to this time are not wanted. The scan does not read tables
-   *   without a later one, and may still visit such cells, perhaps without their values.
+   * @param aboveMs Only cells with later stamps are wanted. The scan skips tables that have no such
+   * cell. It may still visit older cells, perhaps without their values.
    * @throws CassioError `ended`, and the errors of `CellStore.scan`.
    */
   scanRange(
@@ -335,7 +336,7 @@ export interface StorePin {
 
 /** A pause in a store's commits. */
 export interface StoreHold {
-  /** The store's cells, which stay the same for as long as the hold lasts. The caller ends it. */
+  /** A snapshot of the store's cells during the hold. The caller must end the pin. */
   readonly pin: StorePin
   /**
    * Lets commits go on.
@@ -385,15 +386,15 @@ export interface StoreStats {
   /** Bytes of those cells, as encoded. */
   readonly cellBytes: number
   /**
-   * Bytes of memory in use, in total and by purpose. The sum stays within `memoryBytesMax`, or
-   * within 1.25 MiB where that is 1 MiB.
+   * Bytes of memory in use, in total and by purpose. The total stays within `memoryBytesMax`, or
+   * within 1.25 MiB if that option is 1 MiB.
    */
   readonly memoryBytes: number
   readonly memory: {
     readonly memtables: number
     /** The copy of a memtable that is being flushed, and free memory for the next memtable. */
     readonly spare: number
-    /** Single cells of tables that were read repeatedly. */
+    /** The cache of single cells that were read repeatedly from tables. */
     readonly cells: number
     readonly blocks: number
     readonly filters: number
@@ -430,9 +431,7 @@ export interface StoreStats {
   readonly bytesFlushed: number
   readonly bytesCompacted: number
   readonly flushes: number
-  /**
-   * Memtables that were rewritten instead of flushed, because most of their cells were overwritten.
-   */
+  /** Full memtables whose few live cells moved to the next memtable, instead of being flushed. */
   readonly rewrites: number
   readonly compactions: number
   /** Includes values that were purged after they had expired. */

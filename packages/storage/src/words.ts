@@ -13,7 +13,7 @@ export function bytesOfWords(words: Uint32Array<ArrayBuffer>): Buffer {
   return HOST_IS_LITTLE_ENDIAN ? bytes.swap32() : bytes
 }
 
-/** Copies as much of `from` as fits to `to`, and returns `to`. */
+/** Copies as much of `from` as fits into `to`, and returns `to`. */
 export function resized<Words extends Uint8Array | Int32Array | Uint32Array | Float64Array>(
   from: Words,
   to: Words,

@@ -6,10 +6,10 @@ export { runStoreJob }
 /** The function that the store's threads run. */
 export const storageEntry: WorkerEntry = Object.freeze({
   run: runStoreJob,
-  // The path is derived from this file's name: a bundle contains this module, and has the entry in
-  // a separate file beside it.
+  // Derive the path from this file's name: in a bundle, this module is part of the main file, and
+  // the worker's entry is a separate file beside it.
   module: __filename.replace(/[^/\\]+(\.\w+)$/, 'worker-entry$1'),
   name: 'runStoreJob',
-  // A store has up to four threads. Frequent collections also free their buffers sooner.
+  // Small, as a store has up to four threads. Frequent collections also free buffers sooner.
   youngHeapMib: 3,
 })

@@ -1,13 +1,12 @@
 /**
- * Copies data into and out of a cluster, through a client. Flags, messages about progress and
- * totals are in `packages/cli/src/verbs/transfer`.
+ * Copies data into and out of a cluster, through a client. The command line for it, with flags and
+ * progress messages, is in `packages/cli/src/verbs/transfer`.
  *
  * - `common/` has what all transfers share: the client's interface, progress and local files.
- * - `formats/` reads exports, CSV and JSON, and defines their notations.
- * - `export/` writes the keys of a cut, a scan or a saved point into a file that a later run can
- *   continue.
- * - `import/` writes or verifies entries, many in flight, and saves checkpoints.
- * - `files/` uploads and downloads stored files, one or a whole folder.
+ * - `formats/` reads exports, CSV and JSON, and defines how keys and values are written in them.
+ * - `export/` writes the keys of a snapshot, a scan or a backup to a file, and can resume.
+ * - `import/` writes or verifies many entries concurrently, and saves checkpoints.
+ * - `files/` uploads and downloads stored files, singly or as a whole folder.
  * - `sql/` imports SQLite files, dumps and CSV into SQL tables.
  * - `redis/` copies a running Redis, and follows its changes.
  */
@@ -48,12 +47,12 @@ export type { SkippedGroup } from './redis/skipped-keys'
 export { formatSource, isSourceUrl, readSourceUrl } from './redis/source-url'
 export type { SqlImportTotals } from './sql'
 
-/** Loads the import of SQL tables, and with it SQLite. */
+/** Loads the SQL import on demand, because it pulls in SQLite. */
 export function loadSqlImport(): typeof import('./sql') {
   return require('./sql') as typeof import('./sql')
 }
 
-/** Loads the import from Redis. Its client of Redis takes long to load. */
+/** Loads the Redis import on demand, because its Redis client is slow to load. */
 export function loadRedis(): typeof import('./redis') {
   return require('./redis') as typeof import('./redis')
 }

@@ -50,7 +50,7 @@ export interface AgentPorts extends HostPorts, OutsidePorts {
 
 export interface RelayOptions extends ListenerCredentials {
   readonly listen: Address
-  /** Returns the present token and certificate. */
+  /** Reads the token and certificate again, so that they can change without a restart. */
   readonly readAgain?: ReadCredentials | undefined
 }
 
@@ -58,33 +58,33 @@ export interface AgentOptions extends HostIdentity {
   readonly labels?: Readonly<Record<string, string>> | undefined
   readonly services?: readonly Definition[] | undefined
   readonly files?: readonly RenderedFile[] | undefined
-  /** The address for HTTP. Beyond loopback it needs `httpToken`. */
+  /** The address for HTTP. An address other than loopback requires `httpToken`. */
   readonly listen: Address
-  /** If given, each request to `listen` must have it. */
+  /** If set, each HTTP request to `listen` must carry this token. */
   readonly httpToken?: string | undefined
-  /** Returns the present `httpToken`, as `token`. */
+  /** Reads `httpToken` again, so that it can change. Returns it in the field `token`. */
   readonly readHttpToken?: ReadCredentials | undefined
-  /** The hosts and networks that clients on other addresses may check, besides themselves. */
+  /** The hosts and networks that a remote client's health checks may target, besides itself. */
   readonly checkHosts?: readonly string[] | undefined
   /** The loopback address for DNS. Undefined: no DNS. */
   readonly dns?: Address | undefined
   /** Default: consul. */
   readonly dnsDomain?: string | undefined
-  /** The keyspace that its client was made with. */
+  /** The keyspace that the agent's `CassioClient` was created for. */
   readonly keyspace?: string | undefined
   /** The name that Consul's clients see. Default: `keyspace`, or else dc1. */
   readonly datacenter?: string | undefined
-  /** Holds the copies and registrations. Undefined: nothing survives a restart. */
+  /** Where the mirrors and registrations are saved. Undefined: nothing survives a restart. */
   readonly directory?: string | undefined
   /** Further prefixes that programs on the host may read. */
   readonly mirror?: readonly string[] | undefined
-  /** Prefixes that they may also write. */
+  /** Prefixes that programs on the host may read and write. */
   readonly writable?: readonly string[] | undefined
-  /** The time to live of the lease. */
+  /** The time to live of the lease under which the host and its services are registered. */
   readonly ttlMs?: number | undefined
-  /** Serves the copies to other agents. Beyond loopback it needs `token` and `tls`. */
+  /** Serves the mirrors to other agents. Requires `token` and `tls`, except on loopback. */
   readonly relay?: RelayOptions | undefined
-  /** Follows relays instead of the cluster. */
+  /** Makes the mirrors follow relays (other agents) instead of the cluster. */
   readonly from?:
     | ({ readonly addresses: readonly string[] } & Pick<MirrorOptions, 'token' | 'tls'>)
     | undefined
@@ -137,9 +137,9 @@ export function agentProblems(options: AgentOptions): string[] {
   return problems
 }
 
-/** Registers a host and its services, and answers the host's programs from its copies. */
+/** Registers a host and its services, and answers the host's programs from local mirrors. */
 export class Agent {
-  /** Resolves if the agent cannot continue, because it may not read a prefix or that is too big. */
+  /** Resolves if the agent cannot continue, because a prefix is forbidden or too big to mirror. */
   readonly failed: Promise<CassioError>
   readonly copies: Copies
   /** The addresses that it listens on, with the actual ports. */
@@ -219,7 +219,7 @@ export class Agent {
     const hasFailed = (id: string) => hasCheckFailed(this.services, id)
     this.locks = new Locks(client, this.copies, ports, { host, ttlMs, writable, hasFailed })
     const path = directory && `${directory}/registered.json`
-    // A redirect must not lead a check past the rule for callers on other addresses.
+    // If remote callers can register checks, a redirect must not bypass `refuseFarChecks`.
     const redirects = isLoopbackHost(options.listen.host) ? 'all' : 'sameHost'
     const terms = { host, address, redirects } as const
     this.registered = new SavedRegistrations(this.services, this.registrar, ports, path, terms)
@@ -265,7 +265,7 @@ export class Agent {
       if (template) this.renderers[i]?.reload(template)
   }
 
-  /** Stops answering, removes the host and its services, and writes the files. */
+  /** Stops answering, deregisters the host and its services, and saves the state to disk. */
   close(): Promise<void> {
     this.closing ??= (async () => {
       for (const each of this.credentials) each.close()
@@ -288,7 +288,7 @@ export class Agent {
     for (const definition of services) this.services.add(definition)
     await this.registered.load()
     await this.savedReports.load()
-    // A second agent on a host must fail before it takes over the lease of the first.
+    // Listen first: a second agent on this host must fail before it takes over the host's lease.
     await this.listen()
     for (const file of this.options.files ?? []) {
       const ports = { ...this.ports, files: this.ports.files! }

@@ -21,7 +21,7 @@ export interface DatacentersOptions {
   readonly directory: string | undefined
 }
 
-/** The copies of another keyspace. */
+/** The mirrors of another keyspace, and the routes that answer from them. */
 interface Followed {
   readonly id: number
   readonly openedMs: number
@@ -32,20 +32,20 @@ interface Followed {
   close(): Promise<unknown>
 }
 
-/** The first questions wait this long for the copies. Resolvers give up after 5 s. */
+/** The first queries wait this long for the mirrors to fill. DNS resolvers give up after 5 s. */
 const FIRST_MS = 4_000
-/** Copies that have failed are opened again after this time. Each refusal is in the audit log. */
+/** Failed mirrors are reopened only after this time, since each refusal is in the audit log. */
 const REOPEN_MS = 30_000
 
 /**
- * Consul's datacenters: each is the keyspace of that name. The agent begins to copy another one at
- * the first question about it, and then keeps it, so that it can also answer during a cut. Programs
- * can only read there.
+ * Maps each Consul datacenter to the keyspace of the same name. The agent starts to mirror another
+ * keyspace at the first query about it. It then keeps the mirrors, so that it can answer even while
+ * the cluster is unreachable. Other datacenters are read-only.
  */
 export class Datacenters {
-  /** By name. A cluster has at most 64 keyspaces. */
+  /** By keyspace name. The map is small: a cluster has at most 64 keyspaces. */
   private readonly followed = new Map<string, Followed>()
-  /** Set by `other` if the answer that is being made lacks a catalog. */
+  /** Set by `other` if a DNS answer needs a catalog that is still loading. `patient` awaits it. */
   private awaited: Promise<unknown> | undefined
   private closed = false
 
@@ -56,13 +56,13 @@ export class Datacenters {
     private readonly options: DatacentersOptions,
   ) {}
 
-  /** The agent's own comes first, as the nearest does in Consul. */
+  /** Lists the datacenters. The agent's own comes first, because Consul lists the nearest first. */
   names(): string[] {
     const others = [...this.keyspaces().keys()].filter((name) => !this.isOwn(name))
     return [this.options.datacenter, ...others.sort()]
   }
 
-  /** Returns a handler that leaves to `own` all requests that name no other datacenter. */
+  /** Returns a handler that serves requests for other datacenters, and passes the rest to `own`. */
   routing(own: Handler): Handler {
     return (request) => {
       const name = datacenterOf(request)
@@ -77,7 +77,7 @@ export class Datacenters {
     }
   }
 
-  /** See `Zone.other`. */
+  /** Finds the datacenter that a DNS label names. Its `catalog` is undefined while it loads. */
   other(label: string, own: Zone['catalog']): Pick<Zone, 'datacenter' | 'catalog'> | undefined {
     if (label === this.options.datacenter.toLowerCase() || this.closed) return undefined
     const name = [...this.keyspaces().keys()].find((each) => each.toLowerCase() === label)
@@ -89,7 +89,7 @@ export class Datacenters {
     return { datacenter: name, catalog }
   }
 
-  /** Makes the first DNS questions about a datacenter wait for its copies. */
+  /** Wraps `answer`, so that the first DNS queries about a datacenter wait for its mirrors. */
   patient(answer: Answerer): Answerer {
     const takeAwaited = () => {
       const { awaited } = this
@@ -115,7 +115,7 @@ export class Datacenters {
     return name === this.options.datacenter || name === this.options.keyspace
   }
 
-  /** The ids of the keyspaces by their names; none until the client has a map. */
+  /** Maps keyspace names to ids. Empty until the client has fetched the cluster map. */
   private keyspaces(): Map<string, number> {
     try {
       const served = (this.client.clusterMap().keyspaces ?? []).filter((each) => !each.isDropped)
@@ -125,7 +125,7 @@ export class Datacenters {
     }
   }
 
-  /** Closes the copies of keyspaces that are gone, and opens this one's if necessary. */
+  /** Returns the mirrors of keyspace `name`. First closes all obsolete or failed mirrors. */
   private follow(name: string): Followed {
     const ids = this.keyspaces()
     const nowMs = this.ports.clock.monotonicMs()

@@ -13,7 +13,7 @@ export interface RenderedFile {
   readonly template: Template
 }
 
-/** Opens a renderer that reads from the agent's copies, and from the cluster where it has none. */
+/** Opens a renderer that reads the agent's mirrors, and opens its own for any other prefix. */
 export function openFile(
   { settings, template }: RenderedFile,
   host: string,

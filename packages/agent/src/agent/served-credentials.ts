@@ -1,6 +1,6 @@
 import type { Ports, Timer, TlsContext, TlsMaterial } from '@cassiopeia/env'
 
-/** The token that a listener asks for, and the certificate that it shows. */
+/** The token that a listener requires of its clients, and the listener's TLS certificate. */
 export interface ListenerCredentials {
   readonly token?: string | undefined
   readonly tls?: TlsMaterial | undefined
@@ -13,8 +13,8 @@ export const LISTENER_TOKEN = /^[!-~]{16,}$/
 const READ_EVERY_MS = 5_000
 
 /**
- * The present credentials of a listener. They apply to new connections and requests. Those that
- * cannot be used, such as a file that was caught half written, change nothing.
+ * A listener's current credentials, which are read again periodically. A change applies to new
+ * connections and requests. Unusable credentials, such as a half-written file, are ignored.
  */
 export class ServedCredentials {
   token: string | undefined

@@ -9,7 +9,7 @@ export interface AgentStatus {
   readonly address: string
   /** Whether the cluster has the record of this host. */
   readonly isRegistered: boolean
-  /** The relays that it follows; none if it follows the cluster. */
+  /** The relays that the agent follows; empty if it follows the cluster. */
   readonly from: readonly string[]
   readonly copies: readonly CopyStatus[]
   readonly services: readonly ServiceStatus[]
@@ -25,7 +25,7 @@ export interface CopyStatus {
   readonly prefix: string
   readonly isComplete: boolean
   readonly keys: number
-  /** Null before it is complete. */
+  /** The mirror has every write that is older than this. Null until the mirror is complete. */
   readonly staleMs: number | null
   readonly problem?: string | undefined
 }
@@ -36,17 +36,17 @@ export interface ServiceStatus {
   /** Null until each check has had a result. */
   readonly status: Status | null
   readonly isRegistered: boolean
-  /** Why it is not registered, or the output of a check that does not pass. */
+  /** Why the service is not registered, or the output of a check that does not pass. */
   readonly problem?: string | undefined
 }
 
-/** A mirror that is connected proves its age to be below this, even just after a gap. */
+/** The `staleMs` of a connected mirror stays below this, even just after a rescan. */
 const CURRENT_MS_MAX = 20_000
 
 /** Whether the copies are current, the files are written and the host is registered. Pure. */
 export function isUpToDate(status: AgentStatus): boolean {
   const isCurrent = status.copies.every(({ prefix, staleMs }) =>
-    // An agent works without the grant for this prefix.
+    // The maintenance mirror may never fill: the grant for its prefix is optional.
     staleMs === null ? prefix === KEY_KINDS.maintenance.prefix : staleMs <= CURRENT_MS_MAX,
   )
   const areWritten = status.files.every(({ obstacle }) => !obstacle || obstacle.kind === 'spread')

@@ -9,7 +9,6 @@ import {
   serviceNameIn,
 } from './records'
 
-/** The effect of a write on a catalog. */
 export type CatalogChange =
   | { readonly type: 'service'; readonly before?: Service; readonly after?: Service }
   | { readonly type: 'host'; readonly before?: Host; readonly after?: Host }
@@ -30,7 +29,6 @@ export class Catalog {
   private readonly groups = new Map<string, Group>()
   private readonly hostsByName = new Map<string, Host>()
 
-  /** Makes a catalog of keys and values, such as those of a mirror. */
   static of(entries: Iterable<readonly [string, unknown]>): Catalog {
     const catalog = new Catalog()
     for (const [key, value] of entries) catalog.apply(key, value ?? null)
@@ -38,9 +36,9 @@ export class Catalog {
   }
 
   /**
-   * Takes a key's new value, or undefined if the key was deleted. A record that is not valid
-   * removes the one before it.
-   * @returns undefined if the valid records are the same as before.
+   * Applies a key's new value; undefined means that the key was deleted. An invalid record removes
+   * the key's previous record from the catalog.
+   * @returns the change, or undefined if the valid records are the same as before.
    */
   apply(key: string, value: unknown): CatalogChange | undefined {
     if (key.startsWith(SERVICES_PREFIX)) return this.applyService(key, value)

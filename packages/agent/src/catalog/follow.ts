@@ -9,7 +9,6 @@ export interface FollowOptions {
   readonly onChange?: ((change: CatalogChange) => unknown) | undefined
   /** Called for each key that is written or deleted, valid or not. */
   readonly onKey?: ((key: string, exists: boolean) => void) | undefined
-  /** Gets a warning for each record that is not valid. */
   readonly logger?: Pick<Logger, 'warn'> | undefined
 }
 

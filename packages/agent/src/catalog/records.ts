@@ -29,7 +29,7 @@ export interface Service {
   readonly status: Status
   /** Why the status is 'maintenance'. */
   readonly reason?: string
-  /** Its share of the requests in each healthy status. Default: 1. */
+  /** The instance's share of the requests, for each healthy status. Default: 1. */
   readonly weights?: { readonly passing: number; readonly warning: number }
   /** Further addresses by name, such as `wan`. */
   readonly taggedAddresses?: Readonly<Record<string, { address: string; port: number }>>
@@ -46,7 +46,7 @@ export interface Host {
 const ITEMS_MAX = 64
 const TEXT_CHARACTERS_MAX = 512
 
-/** A service is looked up as NAME.service.consul, so its name consists of labels of DNS. */
+/** A service is looked up as NAME.service.consul, so its name consists of DNS labels. */
 const LABEL = '[A-Za-z0-9](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9])?'
 const SERVICE_NAME = new RegExp(`^(?=.{1,128}$)${LABEL}(?:\\.${LABEL})*$`)
 const HOST_NAME = /^(?=.{1,128}$)[A-Za-z0-9][\w-]{0,62}(?:\.[A-Za-z0-9][\w-]{0,62})*$/
@@ -57,12 +57,11 @@ const NOT_TEXT = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}]/u
 
 const HOST_RULE = 'at most 128 letters, digits, - and _, with dots between them'
 
-/** A service that warns still gets requests. */
+/** An instance with the status 'warning' still gets requests. */
 export function isHealthy({ status }: Pick<Service, 'status'>): boolean {
   return status === 'passing' || status === 'warning'
 }
 
-/** The weight that applies in the instance's present status. */
 export function weightOf({ status, weights }: Pick<Service, 'status' | 'weights'>): number {
   return weights?.[status === 'warning' ? 'warning' : 'passing'] ?? 1
 }
@@ -142,7 +141,7 @@ export function parseService(key: string, value: unknown): Service | string {
   return { id, name, host, address, port, tags, meta, status, ...rest }
 }
 
-/** Copies the fields that few services have, and leaves out those that are not set. */
+/** Copies `weights` and `taggedAddresses` if they are set, without any unknown subfields. */
 export function optionalFields({
   weights,
   taggedAddresses: tagged,

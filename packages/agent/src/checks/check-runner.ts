@@ -35,7 +35,7 @@ export class CheckRunner {
     private readonly onChange: () => void,
     private readonly onReport?: (isChange: boolean) => void,
   ) {
-    // A failure that the program reports itself counts at once.
+    // A ttl check's results come from the program itself, so the first failure counts.
     const failures = check.target.type === 'ttl' ? 1 : check.failures
     this.core = new CheckCore({ ...check, failures }, ports.clock.monotonicMs())
   }
@@ -62,8 +62,8 @@ export class CheckRunner {
   }
 
   /**
-   * Takes a program's own report.
-   * @param ageMs How long ago it was made.
+   * Records a result that the program itself has reported to a ttl check.
+   * @param ageMs How long ago the report was made.
    * @returns false if this is not a ttl check.
    */
   report(result: CheckResult, ageMs = 0): boolean {
@@ -105,7 +105,7 @@ export class CheckRunner {
     this.running = running
     this.timer = timers.after(timeoutMs, () => fail(`no result in ${formatDuration(timeoutMs)}`))
     this.runProbe(target, running.signal).then(end, (error: NodeJS.ErrnoException) =>
-      // The error for a name with several addresses has no message.
+      // If a host name has several addresses and all fail, the error has only a code.
       fail(error.message || String(error.code)),
     )
   }

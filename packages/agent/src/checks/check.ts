@@ -29,13 +29,13 @@ export interface Check {
   readonly failures: number
   /** The status of a ttl check before its first report. Default: critical. */
   readonly initial?: CheckStatus | undefined
-  /** The status of any other check before its first result. Default: it has none. */
+  /** The status of a check other than ttl before its first result. Default: no status. */
   readonly assumed?: CheckStatus | undefined
   /** The status becomes warning after this number of failures in a row. Default: never. */
   readonly failuresToWarn?: number | undefined
-  /** A result other than critical counts after this number of them in a row. Default: 1. */
+  /** The status recovers after this number of non-critical results in a row. Default: 1. */
   readonly successes?: number | undefined
-  /** Texts for people, which Consul's clients show. */
+  /** Display texts, which Consul's clients show. */
   readonly name?: string | undefined
   readonly notes?: string | undefined
 }

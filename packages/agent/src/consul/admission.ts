@@ -9,15 +9,15 @@ import {
   refuseWebPages,
 } from '../http/exchange'
 
-/** Decides which requests the agent takes, and what they may make it reach. Pure. */
+/** Decides which HTTP requests the agent accepts, and which hosts their checks may target. Pure. */
 
-/** The routes that ask a datacenter. Consul ignores `dc` on the others, and clients rely on it. */
+/** The routes that honour `dc`. Consul ignores it on other routes, and clients rely on that. */
 const OF_DATACENTER = /^\/v1\/(catalog\/(?!datacenters)|health\/|kv\/|session\/)/
 const OF_NAMESPACE = /^\/v1\/agent\/(service|check|health)/
 const LOCAL_LIST = /^\/v1\/agent\/(services|checks|members)$/
 const MEMBERS = /^\/v1\/agent\/members$/
 
-/** Parameters, with the routes whose answers would be wrong if they ignored them. */
+/** Unsupported query parameters, each with the routes where ignoring it gives a wrong answer. */
 const PARAMETERS_UNOFFERED: Readonly<Record<string, readonly RegExp[]>> = {
   filter: [OF_DATACENTER, LOCAL_LIST],
   peer: [OF_DATACENTER],
@@ -27,7 +27,7 @@ const PARAMETERS_UNOFFERED: Readonly<Record<string, readonly RegExp[]>> = {
   wan: [MEMBERS],
 }
 
-/** @throws HttpError 403 or 421. */
+/** @throws HttpError 403 or 421 if the request comes from a web page or lacks the token. */
 export function admit({ headers, query }: RequestHead, token: string | undefined): void {
   refuseWebPages(headers, token !== undefined)
   if (token === undefined) return
@@ -39,7 +39,7 @@ export function admit({ headers, query }: RequestHead, token: string | undefined
   throw new HttpError(403, `${cause}; set CONSUL_HTTP_TOKEN to the agent's --http-token-file`)
 }
 
-/** The datacenter that a request names, if its route asks one. */
+/** Returns the request's `dc` parameter, if the route honours that parameter. */
 export function datacenterOf({ path, query }: RequestHead): string | undefined {
   return (OF_DATACENTER.test(path) && query.get('dc')) || undefined
 }
@@ -81,7 +81,7 @@ export function refuseFarChecks(
   }
 }
 
-/** Whether a text may stand in the setting `check-host`. */
+/** Whether `pattern` is a valid value of the setting `check-host`. */
 export function isHostPattern(pattern: string): boolean {
   return parseCidr(pattern) !== undefined || isHostName(pattern)
 }
@@ -89,7 +89,7 @@ export function isHostPattern(pattern: string): boolean {
 function covers(pattern: string, host: string): boolean {
   const network = parseCidr(pattern)
   if (network === undefined) return pattern.toLowerCase() === host.toLowerCase()
-  // A network of one family allows no host of the other, not even in the form ::ffff:a.b.c.d.
+  // An IPv4 network matches no IPv6 host, not even ::ffff:a.b.c.d, and vice versa.
   return (
     ipBytes(host)?.length === ipBytes(pattern.split('/')[0]!)!.length && isInCidr(host, network)
   )

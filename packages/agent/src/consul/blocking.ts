@@ -5,14 +5,17 @@ import type { Copy } from '../copies/copy'
 import { type Answer, HttpError, isSet, type Request } from '../http/exchange'
 import type { Locks } from '../locks/locks'
 
-/** Consul's blocking queries, answered from the copies or from the cluster. */
+/**
+ * Consul's blocking queries. A client sends the `index` of its last answer, and the query waits
+ * until the data has another index. A topic names the data that a query depends on, such as one key
+ * or one service. Answers come from the agent's copies (mirrors) or from the cluster.
+ */
 
 export interface ReadContext {
   readonly copies: Copies
   readonly locks: Locks
   readonly ports: Pick<Ports, 'clock' | 'timers' | 'random'>
   readonly datacenter: string
-  /** The name of this host. */
   readonly host: string
 }
 
@@ -24,18 +27,18 @@ export interface IndexedAnswer extends Answer {
 const WAIT_MS_DEFAULT = 300_000
 const WAIT_MS_MAX = 600_000
 /**
- * A query on the cluster begins a read every `POLL_MS`, even if the copies show no change, and
- * fails if one takes `READ_MS`. A read that has just missed a change and the next one must end
- * within the default lock delay of 15 s.
+ * A query on the cluster starts a read every `POLL_MS`, even if the mirrors show no change, and
+ * fails if a read takes `READ_MS`. If one read just misses a change, the next read must end within
+ * Consul's default lock delay of 15 s.
  */
 const POLL_MS = 3_000
 const READ_MS = 7_000
 
 /**
- * Answers a query from a copy. If its `index` is still that of the topic, it first waits for a
- * change. With `consistent` the copies first catch up with the cluster.
- * @param answer Its headers take precedence.
- * @throws HttpError 500 while the copy has never been complete.
+ * Answers a query from a mirror. If the query's `index` is the topic's current index, first waits
+ * for a change. With the parameter `consistent`, the mirrors first catch up with the cluster.
+ * @param answer Builds the answer. Its headers override the Consul headers that are added here.
+ * @throws HttpError 500 while the mirror has never been complete.
  */
 export async function blocking(
   reading: ReadContext,
@@ -60,9 +63,9 @@ export async function blocking(
 }
 
 /**
- * Answers a query from the cluster. While `read` returns the query's `index`, it reads again at
- * each change of the topic, and after `POLL_MS`.
- * @param read Gets its time limit, by the monotonic clock.
+ * Answers a query from the cluster. As long as `read` returns the query's `index`, `read` is called
+ * again at each change of the topic, and at least every `POLL_MS`.
+ * @param read Receives its deadline, on the monotonic clock.
  * @throws HttpError 500 as soon as the agent's sessions may be lost, or if a read takes too long.
  */
 export async function blockingOnCluster(
@@ -148,7 +151,7 @@ function headersOf(index: number, lastContactMs: number) {
   }
 }
 
-/** Consul adds up to a sixteenth, so that the queries of many clients do not end together. */
+/** The query's `wait`, plus Consul's jitter of up to 1/16, so that queries do not end together. */
 function waitMsOf({ ports }: ReadContext, { query }: Request): number {
   const text = query.get('wait')
   try {

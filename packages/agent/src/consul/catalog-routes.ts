@@ -33,7 +33,7 @@ export function catalogRoutes(reading: ReadContext): Routes {
       .filter((each) => hasLabels(request, hostOf(each, catalog)))
       .sort(nearestFirst(request, ({ host }) => host))
   }
-  /** The agent measures no distances, so `near` only puts that host itself first. */
+  /** The agent measures no distances, so `near=HOST` only moves the items of HOST to the front. */
   const nearestFirst = <T>({ query }: Request, hostName: (item: T) => string) => {
     const near = query.get('near') === '_agent' ? reading.host : query.get('near')
     return (a: T, b: T) => Number(hostName(b) === near) - Number(hostName(a) === near)

@@ -2,12 +2,12 @@ import { CassioError, isObject } from '@cassiopeia/protocol'
 import { quoted } from '../catalog/records'
 import { notOffered } from '../http/exchange'
 
-/** The fields of the JSON bodies that Consul's clients send. Pure. */
+/** Reads the fields of the JSON bodies that Consul's clients send. They follow Go's rules. Pure. */
 
-/** By their names in lower case, without underscores. */
+/** The fields of a JSON object, keyed by their names in lower case and without underscores. */
 export type Fields = Readonly<Record<string, unknown>>
 
-/** Go reads the names of fields in any case, and sends unset ones as null, '', 0 or false. */
+/** Normalizes names, as Go ignores case, and drops unset fields: null, '', 0, false or empty. */
 export function fieldsOf(value: unknown, what: string): Fields {
   if (!isObject(value)) throw new CassioError('CASSIO_INVALID', `${what} must be a JSON object`)
   const entries = Object.entries(value).filter(
@@ -17,11 +17,11 @@ export function fieldsOf(value: unknown, what: string): Fields {
 }
 
 /**
- * Finds the fields that would be dropped.
+ * Finds the fields that the caller would silently ignore.
  * @param known The names that the caller reads, separated by spaces.
- * @param unoffered The fields without which the result would be wrong.
- * @returns a sentence for each other field.
- * @throws HttpError 501 for one of `unoffered`.
+ * @param unoffered Names of unsupported fields that must not be ignored, separated by spaces.
+ * @returns a message for each unknown field.
+ * @throws HttpError 501 if a field in `unoffered` is set.
  */
 export function strayFields(fields: Fields, known: string, unoffered = ''): string[] {
   const given = Object.entries(fields).filter(([, value]) => !isBlank(value))
@@ -55,7 +55,7 @@ function folded(name: string): string {
   return name.replaceAll('_', '').toLowerCase()
 }
 
-/** Like `String`, which throws for an object that has a field named toString. */
+/** Converts any JSON value to text. `String` would throw for an object with a field `toString`. */
 export function textOf(value: unknown): string {
   return typeof value === 'object' ? JSON.stringify(value) : String(value)
 }

@@ -3,14 +3,14 @@ import type { Host, Service } from '../catalog/records'
 import type { CheckStatus } from '../checks/check'
 import type { Definition } from '../services/definition'
 
-/** Records in the JSON of Consul's API. Pure. */
+/** Converts service and host records to the JSON objects of Consul's API. Pure. */
 
-/** Consul knows only the three statuses of checks. */
+/** Consul has no status 'draining' or 'maintenance', so these appear as 'critical'. */
 export function consulStatus({ status }: Pick<Service, 'status'>): CheckStatus {
   return status === 'passing' || status === 'warning' ? status : 'critical'
 }
 
-/** A host without an agent is known only from its services. */
+/** Returns the service's host. A host without an agent has no record, so one is made up. */
 export function hostOf(service: Service, catalog: Catalog): Host {
   return catalog.host(service.host) ?? { name: service.host, address: service.address, labels: {} }
 }
@@ -49,7 +49,7 @@ export function serviceForm(
   }
 }
 
-/** Other hosts know one status of an instance, so it appears with one check. */
+/** A service record has only one combined status, so each instance appears with a single check. */
 export function checkForm(service: Service) {
   const isMaintained = service.status === 'maintenance'
   return {

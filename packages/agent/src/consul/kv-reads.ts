@@ -6,8 +6,9 @@ import type { KeyRecord } from '../locks/records'
 import { blocking, blockingOnCluster, type ReadContext, withoutIndex } from './blocking'
 
 /**
- * Reads of Consul's key-value store. Ordinary keys come from the copies. Keys that serve as locks
- * come from the cluster: a copy may be stale, and gets a value and its record one after the other.
+ * Reads of Consul's key-value store. Ordinary keys are read from the agent's copies (mirrors). Lock
+ * keys are read from the cluster, because a mirror may be stale, and because a key's value and its
+ * lock record reach the mirrors separately.
  */
 
 interface Pair {
@@ -17,7 +18,7 @@ interface Pair {
   readonly index: number
 }
 
-/** The key of a semaphore that lists its holders. */
+/** The key, in a semaphore's folder, whose value lists the semaphore's holders. */
 const SEMAPHORE_KEY = '.lock'
 const READS_IN_FLIGHT_MAX = 16
 
@@ -69,7 +70,7 @@ export function listKeys(reading: ReadContext, request: Request, given: string):
   const fromCluster = (asked: Request) =>
     blockingOnCluster(reading, asked, topic, async (untilMs) => {
       copy.requireComplete()
-      // A change that arrives during the reads may be missing, so the index is the one before.
+      // The reads may miss a change that arrives meanwhile, so take the index before them.
       const index = copies.indexes.of(topic)
       const read = await readLocks(reading, prefix, folder, untilMs)
       const isSemaphore = read.get(folder + SEMAPHORE_KEY) !== undefined
@@ -95,7 +96,7 @@ function mayBeLock({ copies, locks, ports }: ReadContext, copy: Copy, key: strin
   return ageMs <= copies.locks!.mirror.staleMs
 }
 
-/** Whether a list may show locks. The copy of the records may be behind that of the values. */
+/** Whether a listing may include locks. Lock records may be mirrored later than their values. */
 function mayHaveLocks({ copies, locks }: ReadContext, copy: Copy, prefix: string, folder: string) {
   if (locks.sessions.size > 0 || copies.heldKeys(prefix).length > 0) return true
   if (copies.locks!.mirror.error !== undefined) return false
@@ -105,8 +106,8 @@ function mayHaveLocks({ copies, locks }: ReadContext, copy: Copy, prefix: string
 
 /**
  * Reads the held keys under a prefix. A semaphore's client drops each holder in `.lock` whose own
- * key is missing from the list, and a holder acquires that key before it enters `.lock`. So `.lock`
- * is read first, and the names of the other keys then come from the cluster, not from the copy.
+ * key is missing from the listing. A holder acquires its own key before it enters `.lock`. So
+ * `.lock` is read first, and then the other keys are listed from the cluster, not from the mirror.
  */
 async function readLocks(reading: ReadContext, prefix: string, folder: string, untilMs: number) {
   const { copies, locks } = reading
@@ -148,7 +149,7 @@ function pairsAnswer({ copies }: ReadContext, pairs: readonly Pair[]): Answer {
       CreateIndex: Math.min(copies.indexes.firstOf(Topic.key(key)) ?? index, index),
       ModifyIndex: index,
     })
-    // A number of JavaScript cannot hold the 64 bits of the flags.
+    // A JavaScript number cannot hold the 64 bits of the flags, so they are appended as text.
     return `${text.slice(0, -1)},"Flags":${record?.flags ?? 0}}`
   })
   return { headers: { 'Content-Type': 'application/json' }, body: `[${texts.join()}]\n` }

@@ -14,7 +14,7 @@ export interface WriteContext extends ReadContext {
 
 type Write = Exclude<Wanted, { do: 'reap' }>
 
-/** How long a write waits to appear in the copy, so that its writer then reads it. */
+/** A write waits up to this long to show in the mirror, so that its writer can read it back. */
 const ECHO_MS = 1_000
 const DELETES_IN_FLIGHT_MAX = 32
 
@@ -77,7 +77,7 @@ async function deleteTree(writing: WriteContext, request: Request, prefix: strin
   return json(true)
 }
 
-/** A key without a record needs no transaction. */
+/** Writes the key. Only a key that has or needs a record of locks and flags needs a transaction. */
 async function perform(
   { client, copies, locks }: WriteContext,
   key: string,
@@ -101,7 +101,7 @@ function needsRecord(wanted: Write): boolean {
   return wanted.do !== 'delete' && (wanted.do !== 'put' || wanted.flags !== '0')
 }
 
-/** @returns undefined if the write must fail, because `cas` is the index of no known version. */
+/** Parses the write. @returns undefined if it must fail: `cas` matches no known version. */
 function writeOf(
   { copies }: WriteContext,
   { query }: Request,
@@ -120,7 +120,7 @@ function writeOf(
   }
   let ifStamp: string | null | undefined
   if (query.has('cas')) {
-    // The copy may be stale, so the cluster compares the version for which the index stands.
+    // The mirror may be stale, so turn the index into a stamp and let the cluster compare that.
     const cas = Number(uint64Of('cas', query.get('cas')!))
     ifStamp = cas === 0 && hasValue ? null : copies.versionOfIndex(key, cas)
     if (ifStamp === undefined) return undefined

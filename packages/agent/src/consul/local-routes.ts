@@ -24,7 +24,7 @@ export interface LocalHost {
   readonly savedReports: Pick<SavedReports, 'written'>
   readonly datacenter: string
   readonly labels: Readonly<Record<string, string>>
-  /** The hosts that remote callers may check, besides themselves. Undefined: any. */
+  /** The hosts that a remote caller's checks may target, besides itself. Undefined: any host. */
   readonly checkHosts: readonly string[] | undefined
 }
 
@@ -84,7 +84,7 @@ export function localRoutes(local: LocalHost): Routes {
   })
   return {
     ...Object.assign({}, ...reports),
-    // Libraries ask this to see whether the agent is there.
+    // Client libraries call this route to see whether the agent is running.
     'GET /v1/status/leader': () => json(`${address}:8300`),
     'GET /v1/status/peers': () => json([`${address}:8300`]),
     'GET /v1/agent/self': () =>
@@ -157,7 +157,7 @@ function maintenanceOf({ query }: Request): string | undefined {
   return /true/i.test(enable) ? reason : undefined
 }
 
-/** Load balancers read only the status of these answers. */
+/** Puts the health into the HTTP status code, which is all that load balancers read. */
 function healthAnswer({ query, headers }: Request, health: CheckStatus, value: unknown): Answer {
   const status = { passing: 200, warning: 429, critical: 503 }[health]
   const isText = query.get('format') === 'text' || /^text\/plain/.test(String(headers.accept))

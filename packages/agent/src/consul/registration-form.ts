@@ -18,21 +18,21 @@ import {
 import { durationText, type Fields, fieldsOf, isBlank, strayFields, textOf } from './fields'
 
 /**
- * Parses the bodies that register services and checks. Pure.
+ * Parses the request bodies that register services and checks. Pure.
  *
- * It never returns a check that runs a command: every client of the agent can send these requests,
+ * A check that runs a command is always refused: every client of the agent can send these requests,
  * and the command would run as the agent's user.
  */
 
 export interface FormTerms extends HostIdentity {
   readonly redirects: NonNullable<HttpTarget['redirects']>
-  /** Earlier releases have saved bodies with fields that a request may not have any more. */
+  /** The body comes from the saved file. It is parsed leniently, as older releases allowed more. */
   readonly isSaved?: boolean
-  /** Told why a field is left out. Programs written for earlier releases send such fields. */
+  /** Called for each ignored field. Programs written for earlier releases send such fields. */
   readonly onIgnored?: (reason: string) => void
 }
 
-/** A check that was registered by itself. */
+/** A check that was registered in a request of its own, not as part of a service. */
 export interface CheckRegistration {
   readonly check: Check
   /** Undefined for a check of the host. */
@@ -69,7 +69,7 @@ export function parseRegistration(body: unknown, terms: FormTerms): Definition {
   const plain = { id, name, address, port, tags, meta }
   const ifValid = (more: object) =>
     ignore(terms, problemsOf({ ...plain, ...more })) ? undefined : more
-  // Without its weights a service would get a wrong share of the requests.
+  // A request with invalid weights is refused: ignoring them would skew the load balancing.
   const weights = terms.isSaved ? ifValid(weightsOf(fields)) : weightsOf(fields)
   const record = { ...plain, ...weights, ...ifValid(taggedAddressesOf(fields)) }
   const mistakes = new Mistakes()
@@ -100,7 +100,7 @@ export function parseCheckRegistration(body: unknown, terms: FormTerms): CheckRe
   return { ...parsed, serviceId: serviceid === undefined ? undefined : textOf(serviceid) }
 }
 
-/** Adds checks to a service. The shortest of their times of removal applies. */
+/** Adds checks to a service. The shortest `removeAfterMs` among them and the service applies. */
 export function withChecks(
   definition: Definition,
   added: readonly Omit<CheckRegistration, 'serviceId'>[],
@@ -113,7 +113,7 @@ export function withChecks(
   }
 }
 
-/** @returns whether there is any reason. */
+/** Reports each reason to `onIgnored`. @returns whether there was any. */
 function ignore({ onIgnored }: FormTerms, reasons: readonly string[]): boolean {
   for (const reason of reasons) onIgnored?.(reason)
   return reasons.length > 0
@@ -138,10 +138,10 @@ function innerFieldsOf(value: unknown): Fields {
   return isObject(value) ? fieldsOf(value, '') : {}
 }
 
-/** The result is valid only if it has added no mistakes. */
+/** Parses one check. The result is valid only if nothing was added to `mistakes`. */
 function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mistakes) {
   if (!terms.isSaved) ignore(terms, strayFields(fields, CHECK_FIELDS, CHECK_FIELDS_UNOFFERED))
-  // A field with one of these mistakes is left out.
+  // A mistake that is collected here only drops its field; it does not fail the request.
   const harmless = new Mistakes()
   const target = mistakes.read('Check', fields, () => parseCheckTarget(fields, terms))!
   const duration = (name: string, minMs?: number) =>
@@ -158,7 +158,7 @@ function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mist
     everyMs: duration('Interval') ?? CHECK_DEFAULTS.everyMs,
     timeoutMs: duration('Timeout', 1) ?? TIMEOUT_MS,
     failures: count('FailuresBeforeCritical', mistakes) ?? FAILURES,
-    // The reports to a ttl check count at once, as in Consul.
+    // A ttl check has no further thresholds: each report counts immediately, as in Consul.
     ...(fields.ttl !== undefined
       ? { initial: status }
       : {
@@ -208,7 +208,7 @@ function parseCheckTarget(fields: Fields, { redirects }: FormTerms): CheckTarget
   }
 }
 
-/** Go takes an address without a host, such as :8080, for one of this machine. */
+/** In Go, an address without a host, such as :8080, means this machine. */
 function onThisHost(address: unknown): string {
   return textOf(address).replace(/^:(?=\d)/, 'localhost:')
 }

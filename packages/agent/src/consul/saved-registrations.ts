@@ -20,7 +20,7 @@ const REFUSAL_WAIT_MS = 1_000
 interface Saved {
   readonly bodies: readonly unknown[]
   readonly maintenance: readonly (readonly [id: string, reason: string])[]
-  /** The bodies of the checks that were registered by themselves. */
+  /** The bodies of the checks that were registered separately from their service. */
   readonly checks?: readonly unknown[]
   /** The ids of the checks in `bodies` that were deregistered. */
   readonly removedChecks?: readonly string[]
@@ -56,7 +56,7 @@ export class SavedRegistrations {
     this.file = new SavedFile(ports, path, 'registrations', () => this.contents())
   }
 
-  /** Call this after the services of the settings were added: they take precedence. */
+  /** Call this after adding the services from the agent's settings, which take precedence. */
   async load(): Promise<void> {
     const { path } = this
     if (path === undefined) return
@@ -90,7 +90,7 @@ export class SavedRegistrations {
   }
 
   /**
-   * @param replacesChecks Also removes the service's checks that were registered by themselves.
+   * @param replacesChecks Also removes the service's checks that were registered separately.
    * @throws CassioError CASSIO_INVALID, CASSIO_FORBIDDEN, CASSIO_REFUSED; HttpError 403, 501.
    */
   async add(body: unknown, guard: CheckGuard, replacesChecks: boolean): Promise<void> {
@@ -107,7 +107,7 @@ export class SavedRegistrations {
     throw failure
   }
 
-  /** @throws HttpError 403 for a service of the settings. */
+  /** @throws HttpError 403 for a service that the agent's settings define. */
   remove(id: string): Promise<void> {
     this.refuseSettings(id)
     this.forgetChecks(id, () => true)
@@ -116,7 +116,7 @@ export class SavedRegistrations {
     return this.file.save()
   }
 
-  /** Adds a check to a service or the host, or replaces the one with its id. @throws as `add`. */
+  /** Adds a check to a service or the host, replacing any with the same id. @throws as `add`. */
   addCheck(body: unknown, guard: CheckGuard): Promise<void> {
     const registration = this.parse(parseCheckRegistration, body)
     guard([registration.check])
@@ -124,7 +124,7 @@ export class SavedRegistrations {
     return this.file.save()
   }
 
-  /** @throws HttpError 404; 403 for a check of the settings. */
+  /** @throws HttpError 404; 403 for a check that the agent's settings define. */
   removeCheck(id: string): Promise<void> {
     if (this.services.monitor(id) === undefined) {
       throw new HttpError(404, `Unknown check ID ${JSON.stringify(id)}`)
@@ -158,7 +158,7 @@ export class SavedRegistrations {
     return this.file.written
   }
 
-  /** Logs the fields that are left out, once: many programs register again every few seconds. */
+  /** Parses, and logs ignored fields only once, as many programs re-register every few seconds. */
   private parse<Result>(
     parser: (body: unknown, terms: FormTerms) => Result,
     body: unknown,
@@ -180,7 +180,7 @@ export class SavedRegistrations {
     return service
   }
 
-  /** Runs a service with the checks of its own body that remain, and with those added since. */
+  /** Runs a service with its original checks, minus those deregistered, plus those added since. */
   private apply(definition: Definition) {
     const added = [...this.checks.values()].filter(({ serviceId }) => serviceId === definition.id)
     const checks = definition.checks.filter(
@@ -213,7 +213,6 @@ export class SavedRegistrations {
     else this.apply(this.bodies.get(serviceId)!.definition)
   }
 
-  /** The id of the service that has this check. */
   private ownerOf(checkId: string): string | undefined {
     const has = ({ checks }: Definition) => checks.some(({ id }) => id === checkId)
     return this.services.all().find(({ definition }) => has(definition))?.definition.id

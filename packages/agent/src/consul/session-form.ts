@@ -6,7 +6,7 @@ import { Mistakes } from '../services/definition'
 import { durationText, fieldsOf, strayFields, textOf } from './fields'
 import { AGENT_CHECK } from './forms'
 
-/** Sessions in the JSON of Consul's API. Pure. */
+/** Parses and formats sessions in the JSON of Consul's API. Pure. */
 
 /** Consul's default and limits. */
 const LOCK_DELAY_MS = 15_000
@@ -38,7 +38,7 @@ export function parseSessionTerms(body: unknown, host: string): SessionTerms {
   const ttlMs = mistakes.duration('TTL', ttl, 1) ?? 0
   const range = `${formatDuration(TTL_MS_MIN)} to ${formatDuration(TTL_MS_MAX)}`
   demand(ttlMs === 0 || (ttlMs >= TTL_MS_MIN && ttlMs <= TTL_MS_MAX), `TTL must be from ${range}`)
-  // Consul takes a small number for seconds, and a large one for nanoseconds.
+  // Consul reads a small number as seconds, and a large number as nanoseconds.
   const delayText = durationText(typeof delay === 'number' && delay < 1_000 ? `${delay}s` : delay)
   const isDelayOff = Object.entries(body ?? {}).some(
     ([each, value]) => /^lock_?delay$/i.test(each) && value !== null && delayText === undefined,

@@ -13,11 +13,10 @@ import { blocking, blockingOnCluster, type ReadContext } from './blocking'
 import { AGENT_CHECK } from './forms'
 import { parseSessionTerms, sessionForm } from './session-form'
 
-/** Consul's routes for sessions. */
 export function sessionRoutes(reading: ReadContext, services: LocalServices): Routes {
   const { copies, locks, host } = reading
   const { sessions } = locks
-  /** An agent that only reads must not let its clients end the sessions of others. */
+  /** A read-only agent must not let its clients end other clients' sessions. */
   const requireWritable = () => {
     if (locks.hasWritableKeys) return
     throw new HttpError(403, 'sessions need keys to lock; start the agent with --writable PREFIX')
@@ -25,7 +24,7 @@ export function sessionRoutes(reading: ReadContext, services: LocalServices): Ro
   const list = (request: Request, ofHost?: string) => {
     const copy = copies.locks
     if (copy === undefined) requireWritable()
-    // Sessions are listed as they are now, unless the client accepts less.
+    // Listing sessions is a consistent read, unless the client asks for `stale`.
     if (!request.query.has('stale')) request.query.set('consistent', '')
     return blocking(reading, request, { copy: copy!, topic: Topic.sessions }, () => {
       const all = copy!
@@ -66,7 +65,7 @@ export function sessionRoutes(reading: ReadContext, services: LocalServices): Ro
       const topic = Topic.key(sessionKey(checked(id)))
       return blockingOnCluster(reading, request, topic, async (untilMs) => {
         const session = await sessions.find(id, untilMs)
-        // The index of an ended session must be higher, whatever the clock of its host was.
+        // An ended session needs a higher index than it had, whatever its host's clock showed.
         if (session === undefined) return { ...json([]), index: Number.MAX_SAFE_INTEGER }
         return { ...json([sessionForm(session)]), index: session.index }
       })
@@ -76,7 +75,7 @@ export function sessionRoutes(reading: ReadContext, services: LocalServices): Ro
   }
 }
 
-/** Whether a check ends the sessions that name it. The lease stands for `AGENT_CHECK`. */
+/** Whether sessions tied to this check must end. For `AGENT_CHECK`, the lease decides instead. */
 export function hasCheckFailed(services: LocalServices, id: string): boolean {
   if (id === AGENT_CHECK) return false
   const monitor = services.monitor(id)

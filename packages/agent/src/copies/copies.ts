@@ -24,7 +24,7 @@ export interface CopiesOptions extends Pick<MirrorOptions, 'from' | 'token' | 't
   readonly prefixes: readonly string[]
   /** Where the mirrors' files are. Undefined: nothing is saved. */
   readonly directory?: string | undefined
-  /** The client's keyspace, unless it is the default one. Each has files of its own. */
+  /** The client's keyspace, unless it is the default. Each keyspace has its own mirror files. */
   readonly keyspace?: string | undefined
   /** Called for each key that is written or deleted. */
   readonly onKey: (key: string, exists: boolean) => void
@@ -32,10 +32,13 @@ export interface CopiesOptions extends Pick<MirrorOptions, 'from' | 'token' | 't
   readonly onFailure: (error: CassioError) => void
 }
 
-/** A mirror that is cut off reports each attempt. At most one is logged in this time. */
+/** A disconnected mirror reports each failed attempt. At most one per interval is logged. */
 const PROBLEM_EVERY_MS = 60_000
 
-/** The mirrors of an agent, with the catalog and the indexes that follow them. */
+/**
+ * The agent's local data: one `Copy` (a mirror) per key prefix. The changes of the mirrors update
+ * the `catalog` of services and hosts, and raise the `indexes` that blocking queries wait on.
+ */
 export class Copies {
   readonly catalog = new Catalog()
   readonly indexes: Indexes
@@ -45,11 +48,11 @@ export class Copies {
   /** A failure of this copy is not reported: an agent works without it. */
   readonly maintenance: Copy
   /**
-   * The records of sessions and locks, if there are further prefixes. It is not among `all`, since
-   * it names keys that programs here may not read. An agent works without it.
+   * The records of sessions and locks. Opened only if `options.prefixes` is not empty. It is not in
+   * `all`, because it names keys that local programs may not read. An agent works without it.
    */
   readonly locks: Copy | undefined
-  /** The session of each key that is held, according to `locks`. */
+  /** Maps each locked key to the session that holds it, according to `locks`. */
   readonly holders = new Map<string, string>()
   /** Resolves when each of `all` is complete or has failed. */
   readonly filled: Promise<unknown>
@@ -66,7 +69,7 @@ export class Copies {
     this.hosts = this.open(HOSTS_PREFIX)
     this.maintenance = this.open(MAINTENANCE_PREFIX)
     this.all.push(this.services, this.hosts, this.maintenance)
-    // A prefix is sorted before those that it covers.
+    // A prefix sorts before the longer prefixes that it covers, which then need no mirror.
     for (const prefix of [...options.prefixes].sort()) {
       if (this.find(prefix) === undefined) this.all.push(this.open(prefix))
     }
@@ -85,7 +88,7 @@ export class Copies {
     )
   }
 
-  /** The catalog, once it has had all services and hosts. */
+  /** The catalog; undefined until the services and hosts have loaded, or if a mirror failed. */
   get completeCatalog(): Catalog | undefined {
     const isUsable = ({ isComplete, mirror }: Copy) => isComplete && mirror.error === undefined
     return isUsable(this.services) && isUsable(this.hosts) ? this.catalog : undefined
@@ -96,7 +99,7 @@ export class Copies {
     return this.all.find((copy) => prefix.startsWith(copy.prefix))
   }
 
-  /** @throws HttpError 403. Programs on the host get only what the settings name. */
+  /** Like `find`, but throws HttpError 403: programs may read only the configured prefixes. */
   covering(prefix: string): Copy {
     const copy = this.find(prefix)
     if (copy !== undefined) return copy
@@ -104,7 +107,7 @@ export class Copies {
     throw new HttpError(403, `this agent has only ${prefixes}; start it with --mirror PREFIX`)
   }
 
-  /** A value in `locks`. Undefined also while that copy cannot be read. */
+  /** Reads a key of `locks`. Also returns undefined while that mirror is loading or has failed. */
   lockValue(key: string): unknown {
     const mirror = this.locks?.mirror
     return mirror?.isReady && mirror.error === undefined ? mirror.getEntry(key)?.value : undefined
@@ -125,13 +128,13 @@ export class Copies {
     return this.onRead(copy, key, read, copied)
   }
 
-  /** Takes the contenders of a semaphore as read from the cluster. The copies may never see one. */
+  /** Notes a semaphore's contenders as read from the cluster, since the mirrors may miss one. */
   onContenders(folder: string, sessions: readonly string[]): void {
     const read = { stamp: sessions.join() || undefined }
     this.onRead(this.covering(folder), contendersKey(folder), read, { stamp: undefined })
   }
 
-  /** The stamp for which an index of a key stands, if it is that of the last known version. */
+  /** Returns the stamp that `index` stands for; undefined unless it is the key's latest index. */
   versionOfIndex(key: string, index: number): string | undefined {
     const read = this.versions.stampOf(key, index)
     if (read !== undefined) return read
@@ -140,10 +143,10 @@ export class Copies {
     return index === this.indexes.of(Topic.key(key)) ? copy.stored(key)?.stamp : undefined
   }
 
-  /** Lets a copy catch up, together with the one that its answers also use. */
+  /** Waits until `copy` has caught up, along with `hosts` (for `services`) or else `locks`. */
   async catchUp(copy: Copy): Promise<void> {
     const other = copy === this.services ? this.hosts : this.locks
-    // The refusal of a copy without a grant may arrive only now.
+    // If the agent lacks the grant for `other`, the refusal may arrive only now. Ignore it.
     const unlessFailed = (error: Error) => {
       if (other?.mirror.error === undefined) throw error
     }
@@ -156,7 +159,7 @@ export class Copies {
     await Promise.all([...this.all, this.locks].map((copy) => copy?.mirror.close()))
   }
 
-  /** A change that only a read has shown must also end the queries on lists. */
+  /** Returns the index of `read`. If the read reveals a change, also wakes the list queries. */
   private onRead(copy: Copy, key: string, read: Version, copied: Version): number {
     const { index, isChange } = this.versions.onRead(key, read, copied, this.ports.clock.wallMs())
     if (isChange) this.raise(Topic.mirror(copy.prefix))
@@ -174,7 +177,7 @@ export class Copies {
       loggedMs = atMs
       logger.warn('a copy has a problem', { prefix, reason: message })
     }
-    // An escaped prefix has no @.
+    // `encodeURIComponent` escapes @, so it is a safe separator.
     const name = `${encodeURIComponent(prefix)}${keyspace === undefined ? '' : `@${keyspace}`}`
     const file = directory && `${directory}/${name}.mirror`
     const copy = new Copy(prefix, this.client.mirror(prefix, { file, from, token, tls, onProblem }))
@@ -203,7 +206,7 @@ export class Copies {
     }
   }
 
-  /** A key's record is part of the answers about that key. */
+  /** Answers about a key include its lock record, so a changed record raises the key's index. */
   private onLockKey(changed: string): void {
     if (changed.startsWith(SESSIONS_PREFIX)) this.raise(Topic.sessions)
     if (!changed.startsWith(KEYS_PREFIX)) return

@@ -13,25 +13,25 @@ import {
 } from '@cassiopeia/protocol'
 import { HttpError } from '../http/exchange'
 
-/** A value as the body of an answer: text and bytes as they are, anything else as JSON. */
+/** A value as an HTTP body: text and bytes as they are, anything else as JSON. */
 export interface StoredBody {
   readonly bytes: Buffer
   readonly type: string
   readonly stamp: string
   readonly notation: () => unknown
-  /** Set if the copy has only the type and size of a large collection. These are then the body. */
+  /** Set for a large collection: only its type and size are mirrored, and they form the body. */
   readonly collection?: CollectionInfo
 }
 
-/** After a gap a mirror needs up to 15 s to prove that it is current. */
+/** After missing changes, a mirror needs up to 15 s to prove that it is current. */
 const CATCH_UP_MS = 20_000
 const LOOK_EVERY_MS_MAX = 100
 
-/** One mirror of the agent. */
+/** One of the agent's mirrors (a live local copy of a key prefix), as the routes read it. */
 export class Copy {
-  /** Whether the catalog and the indexes have had all its keys. */
+  /** Whether all the mirror's keys have been applied to the catalog and the indexes. */
   isComplete = false
-  /** The last failure after which the mirror has continued. */
+  /** The last failure that did not stop the mirror. */
   problem: { readonly message: string; readonly atMs: number } | undefined
 
   constructor(
@@ -39,12 +39,12 @@ export class Copy {
     readonly mirror: Mirror,
   ) {}
 
-  /** The SDK keeps this out of its public types, because cells are not part of its interface. */
+  /** The mirror's raw cells. The SDK's public types hide them, so a cast is needed. */
   get cells(): CellMirror {
     return (this.mirror as unknown as { readonly cells: CellMirror }).cells
   }
 
-  /** @throws HttpError 500 rather than let an incomplete copy pass for an empty one. */
+  /** @throws HttpError 500 if the copy is incomplete, so that it is not mistaken for empty. */
   requireComplete(): void {
     const { error } = this.mirror
     if (error !== undefined) throw error
@@ -72,7 +72,6 @@ export class Copy {
     return Number.isFinite(staleMs) ? { 'X-Cassio-Stale-Ms': staleMs } : {}
   }
 
-  /** The sorted keys that begin with `prefix`. */
   keys(prefix: string): string[] {
     return [...this.mirror.keys()].filter((key) => key.startsWith(prefix)).sort()
   }

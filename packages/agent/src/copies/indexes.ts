@@ -4,12 +4,12 @@
  * Each topic, such as one service, has its own index, so that a change wakes only the queries on
  * that topic. An index is the wall clock in microseconds at the topic's last change, or the
  * previous index plus one if that is more. So indexes rise while the agent runs, whatever the clock
- * does, and also across restarts unless the clock is set back. In that case the index differs,
- * which ends a wait as well.
+ * does. They also rise across restarts, unless the clock is set back. Even then the index differs
+ * from the client's, which is enough to end its wait.
  */
 export class Indexes {
   private readonly byTopic = new Map<string, number>()
-  /** The first index of each topic that has changed since. */
+  /** The first index of each topic that has changed since it appeared. */
   private readonly firsts = new Map<string, number>()
   private readonly waiting = new Map<string, Set<() => void>>()
   private last = 0
@@ -24,7 +24,7 @@ export class Indexes {
     return this.byTopic.get(topic) ?? this.absent
   }
 
-  /** The index with which a topic has appeared. Undefined while it does not exist. */
+  /** The index that a topic had when it appeared. Undefined while the topic does not exist. */
   firstOf(topic: string): number | undefined {
     return this.firsts.get(topic) ?? this.byTopic.get(topic)
   }
@@ -42,7 +42,7 @@ export class Indexes {
     for (const wake of [...(this.waiting.get(topic) ?? [])]) wake()
   }
 
-  /** Calls `wake` at each change of the topic. @returns a function that ends this. */
+  /** Calls `wake` at each change of the topic. @returns a function that unsubscribes. */
   follow(topic: string, wake: () => void): () => void {
     const all = this.waiting.get(topic) ?? new Set()
     this.waiting.set(topic, all.add(wake))

@@ -5,12 +5,12 @@ import type { Copies } from './copies'
 import type { Copy } from './copy'
 
 const LINES = 'application/jsonl'
-/** The approximate size of one piece of a list. */
+/** The approximate size of each chunk in which a listing is streamed. */
 const PIECE_CHARACTERS = 64 * 1024
 
 /**
- * The routes of a node that read keys, answered from the copies. A relay serves only these.
- * @param further A copy that is served although it is not among the agent's prefixes.
+ * The key-reading routes of a node's HTTP API, answered from the mirrors. A relay has no others.
+ * @param further A mirror that is served although it is not among the agent's prefixes.
  */
 export function keyRoutes(copies: Copies, further?: Copy): Routes {
   const complete = (prefix: string) => {
@@ -69,7 +69,7 @@ async function* listOf(copy: Copy, prefix: string): AsyncGenerator<string> {
 }
 
 function watch(copy: Copy, { search, signal }: Request): Answer {
-  // A prefix may end in the middle of a character, which `query` would replace.
+  // Decode the bytes by hand: a prefix may end mid-character, which `query` would mangle.
   const escaped = /(?:^|&)prefix=([^&]*)/.exec(search)?.[1] ?? ''
   const bytes = escaped
     .replaceAll('+', ' ')
@@ -78,7 +78,7 @@ function watch(copy: Copy, { search, signal }: Request): Answer {
     try {
       yield* presentStream(copy.cells, { prefix: Buffer.from(bytes, 'latin1'), signal })
     } catch (error) {
-      // The follower must try another source, and not take this agent's refusal for its own.
+      // Always 503: the client must try another source, and not think that it was refused.
       const detail = (error as CassioError).message
       yield `${JSON.stringify({ event: 'error', status: 503, detail })}\n`
     }

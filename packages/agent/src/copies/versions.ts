@@ -7,13 +7,13 @@ const KEYS_MAX = 10_000
 export interface Version {
   /** Undefined if the key has no value. */
   readonly stamp: string | undefined
-  /** The session that holds the key. It changes alone if a client deletes the key's record. */
+  /** The session that holds the key. If the lock record is deleted, only this field changes. */
   readonly holder?: string | undefined
 }
 
 /**
- * Gives indexes to versions that were read from the cluster, which the copy may not have yet. An
- * index never stands for two versions of a key, so `cas` can turn it back into a stamp. Pure.
+ * Assigns Consul indexes to versions that were read from the cluster, which the mirror may not have
+ * yet. An index never stands for two versions of a key, so `cas` can map it to a stamp. Pure.
  */
 export class Versions {
   private readonly lastRead = new BoundedMap<Version & { readonly index: number }>({
@@ -23,9 +23,9 @@ export class Versions {
   constructor(private readonly indexes: Indexes) {}
 
   /**
-   * @param copied The version that the copy has.
-   * @returns the index of `read`, and whether it differs from the last read, or at the first read
-   * from the copy.
+   * @param copied The version that the mirror has.
+   * @returns the index of `read`, and whether `read` differs from the key's previous read (or from
+   * `copied`, if this is the first read).
    */
   onRead(key: string, read: Version, copied: Version, wallMs: number) {
     const last = this.lastRead.get(key)

@@ -49,9 +49,9 @@ export interface Query {
   /** In lower case. */
   readonly labels: readonly string[]
   readonly type: number
-  /** The name unchanged: some resolvers compare the case of its letters. */
+  /** The question as it was sent: some resolvers compare the letter case of the name. */
   readonly question: Buffer
-  /** The size of datagrams that the client takes, if it has said so. */
+  /** The largest datagram that the client accepts, if it has said so (EDNS). */
   readonly datagramBytes?: number | undefined
   /** The result code of a query that cannot be answered. */
   readonly fault?: number | undefined
@@ -72,7 +72,7 @@ export interface AnswerRecord {
 
 export interface Reply {
   readonly code: number
-  /** Read only as far as they fit. */
+  /** Iterated lazily, and only as far as the records fit into the message. */
   readonly records?: Iterable<AnswerRecord>
   /** The SOA record of a negative answer. */
   readonly authority?: ResourceRecord
@@ -86,7 +86,7 @@ export function parseQuery(bytes: Buffer): Query | undefined {
   if (flags & 0x7800) return { ...bare, fault: ResultCode.notImplemented }
   const labels: string[] = []
   let at = HEADER_BYTES
-  // The first name of a message has nothing to point to, so a pointer ends the loop as a fault.
+  // The first name has nothing to point to, so a compression pointer here is malformed.
   while (bytes[at]! > 0 && bytes[at]! < 64 && at - HEADER_BYTES < NAME_BYTES_MAX) {
     labels.push(bytes.toString('latin1', at + 1, at + 1 + bytes[at]!).toLowerCase())
     at += 1 + bytes[at]!
@@ -144,7 +144,7 @@ export function writeAnswer(
   return Buffer.concat([header, question, ...answers, ...soa, ...last])
 }
 
-/** Each answer comes with all addresses of its target; only the first one may lack some. */
+/** Encodes the answers that fit with all their target's addresses. The first may lack some. */
 function writeFitting(records: Iterable<AnswerRecord>, bytesMax: number) {
   const answers: Buffer[] = []
   const last: Buffer[] = []

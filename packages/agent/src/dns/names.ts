@@ -2,16 +2,16 @@ import type { Catalog } from '../catalog/catalog'
 import type { Service } from '../catalog/records'
 import { SERVER_LABEL } from './message'
 
-/** Finds what a name of the zone stands for. Pure. */
+/** Maps a DNS name in the agent's domain to an address or to a service's instances. Pure. */
 
 export interface Names {
-  /** Names may have it before the domain, as Consul's do. */
+  /** A name may have this label just before the domain, as in Consul. */
   readonly datacenter: string
   /** The address at which clients reach this server. */
   readonly serverAddress: string
 }
 
-/** An IP address or a host name; or the healthy instances of a service, which the caller owns. */
+/** An IP address or host name; or a service's healthy instances, in an array free to modify. */
 export type Meaning = { readonly address: string } | { readonly instances: Service[] }
 
 /**
@@ -39,7 +39,7 @@ export function meaningOf(
   return kind === 'node' ? hostOf(rest.join('.'), catalog) : addressOf(rest.join('.'))
 }
 
-/** The label that can only be the name of a datacenter, if a name has one. */
+/** The last label, unless it is `service`, `node` or `addr`. It can only name a datacenter. */
 export function datacenterLabelOf(labels: readonly string[]): string | undefined {
   const last = labels.at(-1)
   return last === undefined || isKind(last) ? undefined : last
@@ -49,7 +49,7 @@ function isKind(label: string): boolean {
   return label === 'service' || label === 'node' || label === 'addr'
 }
 
-/** Takes NAME, TAG.NAME, _NAME._tcp and _NAME._TAG. Both may have dots; the longest name wins. */
+/** Resolves NAME, TAG.NAME, _NAME._tcp or _NAME._TAG. Dots are ambiguous: the longest NAME wins. */
 function serviceOf(labels: readonly string[], catalog: Catalog): Meaning | undefined {
   const tagged = (name: string, tag: string): Meaning => ({
     instances: catalog
@@ -86,7 +86,7 @@ function hostOf(name: string, catalog: Catalog): Meaning | undefined {
   return found ?? (isParent(name, names) ? PARENT : undefined)
 }
 
-/** The target of an SRV record is its IP address in hexadecimal digits. */
+/** Decodes an IP address from hexadecimal digits, the form that SRV targets use. */
 function addressOf(name: string): Meaning | undefined {
   if (/^[0-9a-f]{8}$/.test(name)) return { address: Buffer.from(name, 'hex').join('.') }
   return /^[0-9a-f]{32}$/.test(name) ? { address: name.match(/..../g)!.join(':') } : undefined

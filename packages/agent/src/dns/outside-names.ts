@@ -4,21 +4,21 @@ import { answerDns, type Zone } from './resolve'
 import type { Answerer } from './serve'
 
 /**
- * Adds the addresses of host names in other domains to the answers. Stub resolvers, dnsmasq and
- * HAProxy do not follow a CNAME or an SRV target to another server, so without these addresses they
- * would find nothing. Only the addresses of records are looked up, never a name from a question.
+ * Looks up host names of other domains, and adds their addresses to DNS answers. Stub resolvers,
+ * dnsmasq and HAProxy do not follow a CNAME or an SRV target to another server, so they would find
+ * nothing otherwise. Only names from catalog records are looked up, never a name from a question.
  */
 
 export interface OutsidePorts extends Pick<Ports, 'clock' | 'timers' | 'random'> {
-  /** Without it, answers end with the host name. */
+  /** The system's resolver. Without it, an answer has the host name but not its addresses. */
   readonly hostNames?: HostNames
 }
 
-/** The system's resolver does not tell a time to live, so its answers are kept for this long. */
+/** The system's resolver reports no time to live, so its answers are cached for this long. */
 const FRESH_MS = 5_000
-/** An answer waits this long, and then has the last known addresses. Clients wait 2 to 5 s. */
+/** An answer waits this long for look-ups, then uses cached addresses. Clients wait 2 to 5 s. */
 const WAIT_MS = 1_000
-/** Node runs two look-ups at a time. The other one is left to the connections with the nodes. */
+/** Node.js runs only two look-ups at a time. One is left for connecting to the cluster. */
 const LOOK_UPS_AT_A_TIME = 1
 /** The most names that wait for a look-up, and the most answers that wait for names. */
 const WAITING_MAX = 256
@@ -41,10 +41,10 @@ export class OutsideNames {
     private readonly zone: () => Omit<Zone, 'random' | 'outside'>,
   ) {}
 
-  /** Answers immediately, unless the answer has names that are not fresh. */
+  /** Answers immediately, unless a host name in the answer must be looked up first. */
   readonly answer: Answerer = (message, transport) => {
     const { random, timers } = this.ports
-    // The second attempt draws the same instances, whose names have been looked up.
+    // The second attempt replays these random numbers, so that it picks the same instances.
     const drawn: number[] = []
     const attempt = (onName?: (name: string) => void) => {
       let count = 0

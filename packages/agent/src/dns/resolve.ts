@@ -22,17 +22,15 @@ import { datacenterLabelOf, type Meaning, meaningOf, type Names } from './names'
  * Answers DNS messages from the catalog. Pure.
  *
  * An address that is a host name becomes a CNAME record, followed by the records of that name. A
- * name can have only one CNAME, and no other records beside it. So, as in Consul, one instance is
- * drawn, and only if no instance has an IP address of the wanted type.
+ * name can have only one CNAME, and no other records beside it. So, as in Consul, a CNAME is sent
+ * only if no instance has an IP address of the wanted type, and for one random instance.
  */
 
-/** The data from which names are resolved. */
 export interface Zone extends Names {
   /** In lower case, without a dot at the end. */
   readonly domain: string
-  /** Undefined until it has been complete once. */
+  /** Undefined until all services and hosts have been loaded. */
   readonly catalog: Catalog | undefined
-  /** The serial number of the SOA record. */
   readonly serial: number
   readonly random: Pick<Random, 'unit'>
   /** Finds the other datacenter that a label names. Its catalog may not be complete yet. */
@@ -41,7 +39,7 @@ export interface Zone extends Names {
   outside(name: string): readonly string[]
 }
 
-/** A longer chain of CNAME records is taken for a loop. */
+/** A longer chain of CNAME records is treated as a loop. */
 const ALIASES_MAX = 4
 
 /** @returns undefined if the message gets no answer. */
@@ -115,7 +113,7 @@ function follow(
 }
 
 /**
- * Yields the records of a type. It shuffles as it goes, so that only those that fit are made.
+ * Yields the records of a type in random order. It is lazy, so only records that fit are built.
  * @returns one of the addresses that are host names, if there is any.
  */
 function* recordsOf(
@@ -153,7 +151,7 @@ function* recordsOf(
   return hostName
 }
 
-/** The A and AAAA records of a target. They get its name even if it is an alias (RFC 2782). */
+/** The A and AAAA records of a target, under its own name even if that is an alias (RFC 2782). */
 function addressesOf(name: string, zone: Zone): ResourceRecord[] {
   const labels = withinZone(name.toLowerCase().split('.'), zone)
   if (labels === undefined) return outsideRecords(name, zone)

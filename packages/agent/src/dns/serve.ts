@@ -14,7 +14,7 @@ export type Answerer = (
 const CONNECTIONS_MAX = 1_000
 /** A connection is closed after this time without a complete query. */
 const IDLE_MS = 30_000
-/** A client that leaves more than this unread is disconnected. */
+/** A client that leaves more than this many bytes unread is disconnected. */
 const UNREAD_BYTES_MAX = 1024 * 1024
 
 /** Serves DNS over UDP and TCP, on the same port. */
@@ -44,7 +44,7 @@ export async function serveDns(
   }
 }
 
-/** Over TCP, each message follows its length in two bytes. Answers may overtake each other. */
+/** Over TCP, each message has a two-byte length prefix. Answers may be sent out of order. */
 function serveConnection(
   connection: Connection,
   { timers }: DnsPorts,

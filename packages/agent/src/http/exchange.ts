@@ -1,12 +1,12 @@
 import { type CassioError, isLoopbackHost } from '@cassiopeia/protocol'
 
-/** Requests and answers of the agent, apart from any connection. Pure. */
+/** The agent's HTTP requests, answers and routing, independent of any connection. Pure. */
 
 export interface Request {
   readonly method: string
-  /** Still escaped. */
+  /** Still percent-encoded. */
   readonly path: string
-  /** The text after the question mark, still escaped. */
+  /** The text after the question mark, still percent-encoded. */
   readonly search: string
   readonly query: URLSearchParams
   readonly headers: Readonly<Record<string, string | string[] | undefined>>
@@ -17,7 +17,6 @@ export interface Request {
   readonly signal: AbortSignal
 }
 
-/** The facts of a request that are known before its body is read. */
 export type RequestHead = Omit<Request, 'body' | 'signal'>
 
 export interface Answer {
@@ -28,7 +27,7 @@ export interface Answer {
 
 export type Handler = (request: Request) => Answer | Promise<Answer>
 
-/** A path that ends in `*` takes any rest, which the handler gets unescaped. */
+/** A path that ends in `*` matches any suffix. The handler gets it, decoded, as `rest`. */
 export type Routes = Readonly<
   Record<
     `${'GET' | 'PUT' | 'DELETE'} /${string}`,
@@ -45,7 +44,7 @@ export class HttpError extends Error {
   }
 }
 
-/** The refusal of a part of Consul's API. Its clients would take a 404 for an empty result. */
+/** The error for an unsupported Consul feature. Not 404, which clients read as an empty result. */
 export function notOffered(what: string): HttpError {
   return new HttpError(501, `this agent does not offer ${what}`)
 }
@@ -102,10 +101,10 @@ function unescaped(text: string): string {
 }
 
 /**
- * Refuses what a web page may have sent. The agent holds a credential, and serves no page itself.
- * A browser names the page in `Origin` or `Sec-Fetch-Site`; but a site can also let its own name
- * point to this machine, so `Host` must be a name that always means this machine.
- * @param hasToken A page cannot know the token, so a request with it may have any `Host`.
+ * Refuses requests that a web page may have sent: the agent holds a credential, and serves no page
+ * itself. Browsers mark such requests with `Origin` or `Sec-Fetch-Site`. A site can also point its
+ * own name at this machine (DNS rebinding), so `Host` must be a loopback name.
+ * @param hasToken A page cannot know the token, so a request with the token may have any `Host`.
  * @throws HttpError 403 or 421.
  */
 export function refuseWebPages(headers: Request['headers'], hasToken = false): void {

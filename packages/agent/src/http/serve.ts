@@ -16,16 +16,16 @@ import { type Answer, answerOfError, type Handler, HttpError, type RequestHead }
 
 export type ServerPorts = Pick<Ports, 'clock' | 'timers' | 'network'>
 
-/** consul-template keeps a connection for each service that it follows. */
+/** This is high because consul-template keeps a connection for each service that it follows. */
 const CONNECTIONS_MAX = 10_000
-/** The largest value of Consul's store. */
+/** Consul's limit on the size of a value. */
 const BODY_BYTES_MAX = 512 * 1024
 const HEADER_BYTES_MAX = 16 * 1024
 /** A connection is closed after this time without a complete request. Go's clients use 90 s. */
 const IDLE_MS = 120_000
 /** The idle timeout before a connection's first request. */
 const FIRST_REQUEST_MS = 10_000
-/** A reader of a stream that takes nothing for this long is disconnected. */
+/** A client that reads nothing of a streamed answer for this long is disconnected. */
 const STALL_MS = 60_000
 
 const FAULTS = { 400: '400 Bad Request', 431: '431 Request Header Fields Too Large' } as const
@@ -141,7 +141,7 @@ class Server {
   ): Promise<void> {
     const { status = 200, headers = {}, body = '' } = answer
     response.statusCode = status
-    // A browser must never take a stored value for a page.
+    // A browser must never render a stored value as a page.
     response.setHeader('X-Content-Type-Options', 'nosniff')
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value)
     if (typeof body === 'string' || Buffer.isBuffer(body)) {
@@ -172,7 +172,7 @@ class Server {
 function headOf(incoming: HttpRequest, { remote }: Connection): RequestHead {
   const { method = 'GET', url = '/', headers } = incoming
   const [path = '', search = ''] = url.split(/\?(.*)/s)
-  // A socket that takes both families shows an IPv4 client as ::ffff:a.b.c.d.
+  // A dual-stack socket shows an IPv4 client as ::ffff:a.b.c.d.
   const caller = remote.replace(/^\[|\]?:\d+$/g, '').replace(/^::ffff:(?=\d+\.)/, '')
   return { method, path, search, query: new URLSearchParams(search), headers, caller }
 }
@@ -187,7 +187,7 @@ async function readBody(
   let bytes = 0
   for await (const part of incoming as AsyncIterable<Buffer>) {
     bytes += part.length
-    // The rest is read and dropped, so that the client gets to read the answer.
+    // Bytes beyond the limit are read and dropped, so that the client gets to read the answer.
     if (bytes <= bytesMax) parts.push(part)
   }
   if (bytes > bytesMax) throw new HttpError(413, `the body has more than ${bytesMax} bytes`)

@@ -1,30 +1,32 @@
 import type { Holder, KeyRecord } from './records'
 
 /**
- * Decides who holds a key. Pure.
+ * Decides which Consul session holds the lock on a key. Pure.
  *
- * **Two sessions never hold one key.** A session holds a key while the key's record names it, and
- * a record names one session. Each change of a record is one transaction, which reads the state
- * below from the cluster, never from a copy, and commits only if none of it has changed.
- * Transactions are strictly serializable, so the changes of a key have one order, whichever agents
- * make them and whichever nodes fail. In that order a holder is replaced only by
+ * **Two sessions never hold one key.** A session holds a key while the key's `KeyRecord` names that
+ * session, and a record names only one. Each change of a record is one transaction. It reads the
+ * `KeyState` from the cluster, never from a mirror, and commits only if none of that state has
+ * changed. Transactions are strictly serializable, so the changes of a key have one order,
+ * whichever agents make them and whichever nodes fail. In that order, a holder loses the key only
+ * through
  *
  * 1. its own release;
- * 2. a change that has read that its session is gone. Ids are random and never used again, so the
- *    session had ended before; or
- * 3. a delete of the key, which any writer may do, as in Consul, or of its record.
+ * 2. a change that has read that the holder's session is gone. Session ids are random and never
+ *    reused, so the session had already ended; or
+ * 3. a delete of the key (which any writer may do, as in Consul) or of its record.
  *
  * No step compares times. A clock decides only when a session ends and how long a lock delay is.
  *
- * **A holder learns of its loss**, by a blocking query on the key at an agent that may write it.
- * That agent reads the cluster, and answers without the session or with an error:
+ * **A holder learns that it has lost the key** through a blocking query on the key, at an agent
+ * that may write the key. That agent reads the cluster, and answers without the session or with an
+ * error:
  *
  * - If the session's agent is cut off, it gives up its lease by its own clock before any node may
- *   end the lease, and fails all such queries at that moment (`Sessions.onLoss`).
- * - In every other case the query keeps reading, and each read ends within 7 s. So the holder knows
- *   within 14 s (`blockingOnCluster`). The lock delay, 15 s by default, begins whenever a key loses
- *   its holder other than by a release. It keeps out all sessions but that holder, which may
- *   acquire a deleted key again. Unlike in Consul, a delete has a delay too.
+ *   end the lease. It fails all such queries at that moment (`Sessions.onLoss`).
+ * - Otherwise the query keeps reading, and each read ends within 7 s. So the holder knows within 14
+ *   s (`blockingOnCluster`). The lock delay, 15 s by default, begins whenever a key loses its
+ *   holder other than by a release. It keeps out all sessions except that holder, which may acquire
+ *   a deleted key again. Unlike in Consul, a delete has a delay too.
  *
  * A paused program learns nothing, so a resource that it uses should check the `LockIndex`.
  *
@@ -34,7 +36,7 @@ import type { Holder, KeyRecord } from './records'
 
 /** The state that a transaction has read. */
 export interface KeyState {
-  /** The stamp of the value. Undefined if the key has none; its record is then void. */
+  /** The stamp of the value. Undefined if the key has no value; its record then does not count. */
   readonly stamp: string | undefined
   readonly record: KeyRecord | undefined
   readonly isHolderAlive: boolean
@@ -49,7 +51,7 @@ export type Change =
   /** The transaction must have read that the session is alive. */
   | { readonly do: 'acquire'; readonly flags: string; readonly holder: Holder }
   | { readonly do: 'release'; readonly flags: string; readonly session: string }
-  /** Only frees the key of a session that has ended, or removes a void record. */
+  /** Cleans up: frees the key if its session has ended, or removes the record of a deleted key. */
   | { readonly do: 'reap' }
 
 export interface Effect {
@@ -58,7 +60,7 @@ export interface Effect {
   readonly record: Omit<KeyRecord, 'change'> | undefined
   /** The holder that loses the key without a release. Its lock delay begins. */
   readonly ousted?: Holder | undefined
-  /** Set if the effect only frees the key. The change is then decided anew. */
+  /** Set if the effect only cleans up. The requested change must then be decided again. */
   readonly isReap?: true
 }
 
@@ -68,7 +70,7 @@ export const LockRule = {
   decide(state: KeyState, change: Change): Effect | undefined {
     const { stamp, record, isHolderAlive, isDelayed } = state
     const { holder, lockIndex = 0 } = record ?? {}
-    // Another client has deleted the value, or it has expired. A holder needs time to learn that.
+    // The value was deleted or has expired. The lock delay gives a holder time to notice.
     if (stamp === undefined && record !== undefined) {
       return { value: 'delete', record: undefined, ousted: holder, isReap: true }
     }

@@ -15,7 +15,6 @@ import {
 } from './records'
 import { CALL_MS, CHANGE_MS, type LockPorts, retrying } from './retry'
 
-/** A change as a client asks for it. */
 export type Wanted =
   | Exclude<Change, { do: 'acquire' }>
   | { readonly do: 'acquire'; readonly flags: string; readonly session: string }
@@ -29,10 +28,10 @@ export interface Found {
 const READ = { consistency: 'QUORUM', timeoutMs: CALL_MS } as const
 /** The most changes of one key that may wait in an agent. */
 const WAITING_MAX = 1_000
-/** The most sessions that contend for one semaphore. Each list of it reads all their keys. */
+/** The most sessions that may contend for one semaphore. Each listing reads all their keys. */
 const CONTENDERS_MAX = 1_000
 
-/** Reads and changes keys with their records in the cluster. `LockRule` has the argument. */
+/** Reads and changes keys and their lock records. `lock-rule.ts` explains why this is safe. */
 export class LockStore {
   private readonly queues = new Map<string, { limit: ConcurrencyLimit; length: number }>()
 
@@ -42,10 +41,10 @@ export class LockStore {
   ) {}
 
   /**
-   * A linearizable read that takes no locks. Each change of a record also writes the value, so a
-   * record belongs to a value that has the same stamp before and after the record is read. It frees
-   * a key whose session has ended.
-   * @param untilMs The end of all attempts, by the monotonic clock.
+   * Reads a key and its record linearizably, without taking locks. Each change of a record also
+   * writes the value. So if the value has the same stamp before and after the record is read, the
+   * two belong together. Also frees the key if its holder's session has ended.
+   * @param untilMs The deadline for all attempts, on the monotonic clock.
    */
   read(key: string, untilMs: number): Promise<Found | undefined> {
     return retrying(this.ports, untilMs, async () => {
@@ -61,7 +60,7 @@ export class LockStore {
     })
   }
 
-  /** The sessions that hold the key FOLDER + SESSION. */
+  /** A semaphore's contenders: the sessions that hold the key `folder` + their own id. */
   async contenders(folder: string, untilMs: number): Promise<string[]> {
     const read = () => this.getIfAllowed(contendersKey(folder))
     return listOf(await retrying(this.ports, untilMs, read))
@@ -93,13 +92,16 @@ export class LockStore {
 
   private async commit(key: string, wanted: Wanted, value: unknown, untilMs: number) {
     const name = this.ports.random.bytes(8).toString('hex')
-    /** The stamp that the last attempt has tried to replace, and one whose outcome is unknown. */
+    /**
+     * The stamp that the last attempt tried to replace. `unknown` keeps it if the outcome of that
+     * attempt's commit is unknown.
+     */
     let tried: { readonly stamp: string | undefined } | undefined
     let unknown: typeof tried
     const body = async (t: Transaction): Promise<boolean | 'again'> => {
       tried = undefined
       const [, stored] = await Promise.all([t.get(key), t.get(recordKey(key))])
-      // The commit confirms that the key has not changed since `t.get`, and so also this entry.
+      // The commit validates `t.get(key)`, which also proves that this entry is current.
       const entry = await this.entryOf(key)
       const [stamp, record] = [entry?.stamp, parseKeyRecord(stored)]
       if (record?.change === name) return true
@@ -149,7 +151,7 @@ export class LockStore {
   }
 }
 
-/** An agent without the grants for the records cannot lock, but still reads and writes its keys. */
+/** Swallows CASSIO_FORBIDDEN: without grants for lock records, plain keys must still work. */
 export function unlessForbidden(error: CassioError): undefined {
   if (error.code === 'CASSIO_FORBIDDEN') return undefined
   throw error

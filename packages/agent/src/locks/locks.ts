@@ -14,7 +14,7 @@ export interface LocksOptions extends Omit<SessionsOptions, 'onEnd'> {
 /**
  * Consul's sessions and locks.
  *
- * - `lock-rule.ts` decides who holds a key, and says why two sessions never do.
+ * - `lock-rule.ts` decides which session holds a key, and shows why two sessions never do.
  * - `lock-store.ts` runs that rule in transactions.
  * - `sessions.ts` keeps this agent's sessions under a lease, and ends them.
  * - `reaper.ts` frees the keys of sessions that have ended.
@@ -36,7 +36,7 @@ export class Locks {
     this.sessions = new Sessions(client, ports, { ...options, onEnd })
   }
 
-  /** Takes a change of any key in the copies. */
+  /** Called for each key that changes in the agent's mirrors. */
   onKey(key: string, exists: boolean): void {
     this.reaper.onKey(key, exists)
     if (!key.startsWith(SESSIONS_PREFIX)) return

@@ -4,14 +4,14 @@ import type { LockStore } from './lock-store'
 import { KEYS_PREFIX, SESSIONS_PREFIX, sessionKey } from './records'
 import type { LockPorts } from './retry'
 
-/** Agents wait between one and two times this long, so that usually only one of them acts. */
+/** Each agent waits 1 to 2 times this long before it frees a key, so usually only one acts. */
 const PAUSE_MS = 1_000
 const CHANGES_IN_FLIGHT_MAX = 16
 
 /**
  * Frees the keys of sessions that have ended, and removes the records of keys that other clients
- * have deleted. It only picks keys, by the copies; the transaction decides. Reads free a key as
- * well, so the reaper is needed only to wake waiters and for clients that do not use the agent.
+ * have deleted. The mirrors only suggest candidates; a transaction on the cluster decides. A read
+ * frees a key too, so the reaper only serves to wake waiters, and clients that bypass the agent.
  */
 export class Reaper {
   private readonly suspects = new Set<string>()
@@ -25,7 +25,7 @@ export class Reaper {
     private readonly isWritable: (key: string) => boolean,
   ) {}
 
-  /** Takes a change of any key in the copies. */
+  /** Called for each key that changes in the agent's mirrors. */
   onKey(changed: string, exists: boolean): void {
     if (changed.startsWith(SESSIONS_PREFIX)) {
       if (exists) return

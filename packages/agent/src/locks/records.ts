@@ -3,7 +3,7 @@ import { isObject, KEY_KINDS } from '@cassiopeia/protocol'
 /**
  * The records of Consul's sessions and locks, and their keys. Pure.
  *
- * They lie beside the keys that they describe, so that other clients see only the plain values.
+ * A record is stored under a key of its own, so that other clients see only the plain value.
  */
 
 export const LOCKS_PREFIX: string = KEY_KINDS.consul.prefix
@@ -18,7 +18,7 @@ export interface EndTerms {
 
 export interface SessionTerms extends EndTerms {
   readonly name: string
-  /** The client's text. Empty if the session needs no renewal. */
+  /** The TTL as the client wrote it. Empty if the session needs no renewal. */
   readonly ttl: string
   readonly ttlMs: number
   readonly nodeChecks: readonly string[]
@@ -30,7 +30,7 @@ export interface Session extends SessionTerms {
   readonly id: string
   readonly host: string
   readonly index: number
-  /** Counts the renewals that other agents have taken. */
+  /** Counts the renewals that went through other agents than the session's owner. */
   readonly renewals: number
 }
 
@@ -40,11 +40,11 @@ export interface KeyRecord {
   readonly flags: string
   readonly lockIndex: number
   readonly holder?: Holder | undefined
-  /** Names the change that wrote the record, which finds its own write by it after a timeout. */
+  /** A random id of the change that wrote this, so that a retry can recognize its own write. */
   readonly change: string
 }
 
-/** It repeats the session's terms, because they are needed when the session is gone. */
+/** A key's holder. It copies the session's terms, which are needed after the session is gone. */
 export interface Holder extends EndTerms {
   readonly session: string
 }
@@ -60,7 +60,6 @@ export function isSessionId(text: string): boolean {
   return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(text)
 }
 
-/** @returns undefined for anything that is not a record. */
 export function parseKeyRecord(value: unknown): KeyRecord | undefined {
   if (!isObject(value)) return undefined
   const { flags, lockIndex, holder } = value
@@ -70,7 +69,6 @@ export function parseKeyRecord(value: unknown): KeyRecord | undefined {
   return isValid ? (value as unknown as KeyRecord) : undefined
 }
 
-/** @returns undefined for anything that is not a session. */
 export function parseSession(value: unknown): Session | undefined {
   const isValid =
     isObject(value) &&

@@ -12,9 +12,9 @@ const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 500
 
 /**
- * Repeats an attempt after failures of the cluster. By default Consul's clients give a lock up at
+ * Retries `attempt` after failures of the cluster. By default Consul's clients give up a lock at
  * the first error, so the agent must hide the loss of a node from them.
- * @param untilMs No attempt is repeated after this time of the monotonic clock.
+ * @param untilMs No retry starts after this time on the monotonic clock.
  * @throws the last error.
  */
 export function retrying<Result>(
@@ -24,7 +24,7 @@ export function retrying<Result>(
 ): Promise<Result> {
   const mayRepeat = (error: unknown): boolean => {
     const { code } = error as Partial<CassioError>
-    // A node that stops is a failure of the cluster, but the agent's own closed client is not.
+    // CASSIO_CLOSED is retried if a node is stopping, but not if our own client was closed.
     const isClosed = code === 'CASSIO_CLOSED' && !isTransient(error)
     return code !== undefined && !isMistake(code) && !isClosed && clock.monotonicMs() < untilMs
   }

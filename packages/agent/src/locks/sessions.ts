@@ -7,7 +7,7 @@ import { CALL_MS, CHANGE_MS, type LockPorts, retrying } from './retry'
 
 export interface SessionsOptions {
   readonly host: string
-  /** The time to live of the lease. */
+  /** The time to live of the lease that the sessions' keys are under. */
   readonly ttlMs: number | undefined
   /** Whether a check of this host is critical, or has been removed. */
   readonly hasFailed: (checkId: string) => boolean
@@ -20,14 +20,14 @@ interface Own {
   readonly ttlMs: number
   readonly checks: readonly string[]
   readonly lease: Lease
-  /** The count of renewals through other agents when the timer was last started. */
+  /** The session's `renewals` (those through other agents) when the timer was last started. */
   renewals: number
   timer?: Timer | undefined
-  /** alive → expiring → alive again, if another agent has renewed it, or ending. */
+  /** alive → expiring → ending; or back to alive, if another agent has renewed the session. */
   state: 'alive' | 'expiring' | 'ending'
 }
 
-/** Half of a lease's key limit, as deleted keys count for 10 s. */
+/** Half of a lease's key limit, because deleted keys still count against it for 10 s. */
 const SESSIONS_MAX = 5_000
 /** Consul waits twice the TTL, and its clients rely on that margin. */
 const TTL_FACTOR = 2
@@ -59,8 +59,8 @@ export class Sessions {
   }
 
   /**
-   * Calls `listener` when the lease may be lost, which is before any node ends it.
-   * @returns a function that ends this.
+   * Calls `listener` when the lease may be lost, which is before any node ends the lease.
+   * @returns a function that unsubscribes.
    */
   onLoss(listener: () => void): () => void {
     this.lossListeners.add(listener)
@@ -97,7 +97,7 @@ export class Sessions {
     })
   }
 
-  /** Reads a session from the cluster. @param untilMs By the monotonic clock. */
+  /** Reads a session from the cluster. @param untilMs The deadline, on the monotonic clock. */
   async find(id: string, untilMs?: number): Promise<Session | undefined> {
     const read = () => this.client.get(sessionKey(id), { consistency: 'QUORUM', ...CALL })
     return parseSession(await this.retrying(read, untilMs))
@@ -116,7 +116,7 @@ export class Sessions {
     return this.retrying(() =>
       this.client.transaction(async (t) => {
         const session = parseSession(await t.get(sessionKey(id)))
-        // A session of this host that the agent does not own is under a lease that it has lost.
+        // If the session is this host's but not in `own`, it is under a lease that was lost.
         if (session === undefined || (!own && session.host === this.options.host)) return undefined
         t.set(sessionKey(id), { ...session, renewals: session.renewals + 1 }, LASTING)
         return session
@@ -131,7 +131,7 @@ export class Sessions {
     this.options.onEnd(id)
   }
 
-  /** Takes a change that a mirror has reported. @param session Undefined if it was deleted. */
+  /** Handles a change that a mirror has reported. @param session Undefined if it was deleted. */
   onChange(id: string, session: Session | undefined): void {
     const own = this.own.get(id)
     if (own?.state !== 'alive') return
@@ -142,7 +142,7 @@ export class Sessions {
     }
   }
 
-  /** Ends all sessions of this agent. If that fails, the cluster does it after the lease's time. */
+  /** Ends all sessions of this agent. If that fails, they end when the lease expires. */
   async close(): Promise<void> {
     const { lease } = this
     this.isClosed = true
@@ -152,7 +152,7 @@ export class Sessions {
 
   private takeLease(): Promise<Lease> {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the agent is stopping')
-    // A new name each time: taking a name again would end sessions before their holders know.
+    // Use a new lease name each time: reusing one would end sessions before their holders know.
     const { host, ttlMs } = this.options
     const name = `${LOCKS_PREFIX}${host}/${this.ports.random.bytes(8).toString('hex')}`
     const onLost = ({ message: reason }: Error) => {
@@ -193,7 +193,7 @@ export class Sessions {
     this.startTimer(own)
   }
 
-  /** Deletes the key through the lease, also if it is gone, so that the lease forgets it. */
+  /** Deletes the session's key through the lease, even if it is gone, so the lease forgets it. */
   private async end(own: Own): Promise<void> {
     if (own.state === 'ending') return
     own.state = 'ending'

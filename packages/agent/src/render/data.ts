@@ -4,9 +4,9 @@ import { type Service, serviceKey } from '../catalog/records'
 /**
  * The data that a template has read, and how it differs from the data of the last good file. Pure.
  *
- * A change is either a *health change*, when an instance enters or leaves a service's list, or a
- * *value change*. Only value changes wait, and only they get verdicts. `traits.ts` has an
- * exception.
+ * In a *health change*, an instance enters or leaves a service's list. Anything else is a *value
+ * change*. Only value changes are delayed, and only they can be blocked by a *verdict*: one host's
+ * report that the change broke its program. `traits.ts` describes an exception.
  */
 
 /** Something that a template can read. 'names' is the list of all services. */
@@ -21,7 +21,7 @@ export interface Reading {
   readonly versions: readonly (readonly [key: string, version: string])[]
   /** The fields of a service's instances that the template has read. See `traits.ts`. */
   readonly traitsRead?: readonly TraitField[]
-  /** The traits that a service has had in earlier good files, oldest first. */
+  /** The tags and meta data that the service had in earlier good files, oldest first. */
   readonly formerTraits?: readonly string[]
 }
 
@@ -33,8 +33,8 @@ export function partsOf(source: Source): [kind: string, name: string] {
 }
 
 /**
- * Applies only the health changes of the current reading to `good`. Without this, a bad value that
- * waits would reach all hosts together with the next failing server.
+ * Returns `good` with only the health changes of the current reading applied. Otherwise the next
+ * server failure would carry a delayed, and possibly bad, value to all hosts at the same time.
  */
 export function withHealthOnly(source: Source, read: () => Reading, good?: Reading): Reading {
   if (good === undefined || source === 'names:') return read()
@@ -78,7 +78,7 @@ export function fingerprint(text: string): string {
   return [first, second].map((each) => (each >>> 0).toString(16).padStart(8, '0')).join('')
 }
 
-/** Turns a value into JSON data, which has no methods and is the same after it was saved. */
+/** Turns a value into plain JSON data, which has no methods and survives saving unchanged. */
 export function plainValue(value: unknown, what: string): unknown {
   const json = JSON.stringify(value ?? null, function (this: Record<string, unknown>, name, each) {
     const original = this[name]

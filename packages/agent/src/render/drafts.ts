@@ -13,7 +13,7 @@ import { Incomplete, type Sources } from './sources'
 import type { Template } from './template'
 import { newTraits, reportingTraits, TRAIT_FIELDS, withoutNewTraits } from './traits'
 
-/** An obstacle of the kind 'incomplete' has the error of a mirror that has failed. */
+/** Why a template could not be rendered. `failure` is the error of a failed mirror, if any. */
 export interface RenderFailure extends RenderBlocker {
   readonly failure?: Error | undefined
 }
@@ -25,7 +25,7 @@ export interface HealthBasis {
   mayShrink(source: Source): boolean
 }
 
-/** After this many renderings that have read new traits, all instances with any are left out. */
+/** The most retries of `makeHealthDraft`. The last omits every instance with an unproven trait. */
 const TRIALS_MAX = 3
 
 /** Renders the current data. */
@@ -38,8 +38,9 @@ export function makeDraft(
 }
 
 /**
- * Renders only the health changes since the last good file. Only a rendering shows which traits a
- * template reads. If it has read new ones, it is repeated without the instances that have them.
+ * Renders only the health changes since the last good file. It must omit instances with new traits
+ * (tags or meta data, see `traits.ts`) if the template reads those. Only rendering shows what a
+ * template reads, so if it has read new traits, it is rendered again without those instances.
  */
 export function makeHealthDraft(
   template: Template,
@@ -78,7 +79,7 @@ function readHealth(
   const reading = withHealthOnly(source, () => sources.read(source), old)
   if (partsOf(source)[0] === 'service') return withoutNewTraits(reading, old, fieldsOf(source))
   if (source !== 'names:') return reading
-  // A new service is not listed while its instances are left out.
+  // A new service is not listed while all its instances are left out.
   const listed = new Set(old?.value as string[] | undefined)
   const isListed = (name: string) =>
     listed.has(name) ||
@@ -87,7 +88,7 @@ function readHealth(
   return { ...reading, value: (reading.value as string[]).filter(isListed) }
 }
 
-/** @returns the data that the template has read, also if it has failed. */
+/** @returns the draft, and the data that the template has read, even if rendering failed. */
 function render(
   template: Template,
   host: string,
@@ -119,7 +120,7 @@ function render(
   } catch (error) {
     draft = { kind: 'template', message: (error as Error).message }
   }
-  // This holds even if the engine has swallowed the error.
+  // Incomplete data fails the draft even if the template engine has swallowed the error.
   if (incomplete !== undefined) {
     draft = { kind: 'incomplete', message: incomplete.message, failure: incomplete.failure }
   }

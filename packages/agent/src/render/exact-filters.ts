@@ -2,7 +2,7 @@ import { InexactNumberError, readJson } from '@cassiopeia/protocol'
 import type { Liquid } from 'liquidjs'
 import { exactJson, fromInteger, integerIn, WideInteger, withWideIntegers } from './integers'
 
-/** Makes the engine's literals, arithmetic and JSON exact for whole numbers of any size. */
+/** Makes LiquidJS's literals, arithmetic and JSON exact for whole numbers of any size. */
 
 type Engine = typeof import('liquidjs')
 type Filter = (this: unknown, value: unknown, ...rest: unknown[]) => unknown
@@ -10,7 +10,7 @@ type Filter = (this: unknown, value: unknown, ...rest: unknown[]) => unknown
 /** Marks a function of the engine that has been replaced. */
 const IS_EXACT = Symbol('exact')
 
-/** Each returns undefined if the result is no whole number; the engine then computes it. */
+/** Each returns undefined if the result is not a whole number; the engine then computes it. */
 const BINARY: Readonly<
   Record<string, (a: bigint, b: bigint, rest: unknown) => bigint | undefined>
 > = {
@@ -23,7 +23,7 @@ const BINARY: Readonly<
   divided_by(a, b, isWhole) {
     if (b === 0n) return undefined
     const floor = (a - modulo(a, b)) / b
-    // From 2^53 on, a `number` has no fraction either, and would be further off.
+    // From 2^53 on, a `number` cannot hold a fraction either, and would be less exact.
     return isWhole || a % b === 0n || !Number.isSafeInteger(Number(floor)) ? floor : undefined
   },
 }
@@ -85,8 +85,8 @@ function parseJson(text: unknown): unknown {
 }
 
 /**
- * The engine has no option for this. A pass over the parsed template would miss the expressions
- * that filters such as `where_exp` parse later.
+ * Patches the tokenizer, as the engine has no option for exact literals. A pass over the parsed
+ * template would miss the expressions that filters such as `where_exp` parse later.
  */
 function readLiteralsExactly({ Tokenizer: { prototype } }: Engine): void {
   const { readNumber } = prototype

@@ -1,18 +1,17 @@
 import { backoffMs } from '@cassiopeia/env'
 import { RECHECK_MS } from './rollout'
 
-/** How often the renderer looks whether its file was changed or deleted. */
+/** How often the renderer checks whether its file was changed or deleted. */
 export const LOOK_MS = 1_000
-/** The file is restored this often in a row without a pause. */
+/** The number of consecutive restores that happen without a pause. */
 const QUICK_RESTORES = 5
-/** Restores are no longer in a row if the file has stayed for this long. */
+/** The count of consecutive restores is reset once the file has been intact for this long. */
 const INTACT_MS = 20_000
 const PAUSE_MS_MAX = 3_600_000
 
 /**
- * Decides when a file is restored that another program has changed or deleted. Some programs
- * rewrite their file at each reload. Then the pause doubles, or they would never stop reloading.
- * Pure.
+ * Decides when to restore a file that another program has changed or deleted. Pure. Some programs
+ * rewrite their file at each reload, and each restore reloads them. So the pause keeps doubling.
  */
 export class FileGuard {
   /** When the file must be restored; undefined while it is intact. */
@@ -20,7 +19,7 @@ export class FileGuard {
   private restores = 0
   private restoredMs = Number.NEGATIVE_INFINITY
 
-  /** Records that the file differs from what the renderer has left. @returns the pause. */
+  /** Records that the file differs from what the renderer wrote. @returns the pause in ms. */
   changed(nowMs: number): number {
     if (nowMs - this.restoredMs >= INTACT_MS) this.restores = 0
     const excess = this.restores - QUICK_RESTORES

@@ -5,7 +5,7 @@ import type { Change, Origin, Target } from './target'
 import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
 
 /**
- * Replaces the file, and puts the old one back if the program does not take the new one.
+ * Replaces a configuration file, and puts the old one back if the program rejects the new one.
  *
  *     prepare -> [checking] -> reloading -> done
  *                    |             |
@@ -16,15 +16,16 @@ import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
  *
  * - prepare: the new text and a copy of the old one are written beside the file. A check that takes
  *   $FILE runs now.
- * - checking: only for a check such as `nginx -t`, which reads the real name. The new text gets
- *   that name for as long as the check runs. This is the only time at which the file is unchecked,
- *   so a second process stands by to undo it if this one dies. A private mount would hide the text
- *   from other programs, but needs Linux and root.
- * - reloading: the new text gets the name, the program reloads, and the probe watches it.
- * - restoring: the old text gets the name, and the program reloads again.
+ * - checking: only for a check such as `nginx -t`, which reads the real path. The new text is put
+ *   there for as long as the check runs. This is the only time at which the file is unchecked, so a
+ *   second process stands by to undo it if this one dies. A private mount would hide the text from
+ *   other programs, but needs Linux and root.
+ * - reloading: the new text is put in place, the program reloads, and the probe watches it.
+ * - restoring: the old text is put back, and the program reloads again.
  *
- * A verdict stops all hosts, so a host gives one only if the values are to blame: the template is
- * the same, and the probe passed with the old file, before the change or after it.
+ * If the probe fails, the host may publish a *verdict*, which blocks the change on all hosts. It
+ * does so only if the values are to blame: the template is unchanged, and the probe passed with the
+ * old file, either before the change or after the restore.
  */
 export class Installer {
   /** @param onVerdict Called when the state has a new verdict. */
@@ -36,7 +37,7 @@ export class Installer {
     private readonly onVerdict: () => void,
   ) {}
 
-  /** @returns what has failed. @throws the system's error; call `finish` before the next change. */
+  /** @returns what has failed. @throws the system's error; then call `finish` before going on. */
   async install(text: string, origin: Origin): Promise<RenderBlocker | undefined> {
     const { target, program } = this
     const [hadFile, probeFailure] = await Promise.all([target.prepare(text), program.probe()])
@@ -95,14 +96,14 @@ export class Installer {
     try {
       await target.advance()
     } catch (error) {
-      // The text may never fit, and must not block the next one. While it lies beside the file, the
-      // program has not been reloaded, so it is undone like one that has failed its check.
+      // The text may never fit, and must not block the next change. If it is still at `newPath`,
+      // the program has not reloaded, so the change is undone as if its check had failed.
       const isPending = (await target.read(target.newPath)) !== undefined
       if (isPending) await target.save({ change: { ...change, step: 'checking' } })
       throw error
     }
     const failure = (await program.reload()) ?? (await program.observe())
-    // A first file stays in any case: the program may be unable to start without one.
+    // If there was no file before, the new one stays: the program may need one to start.
     if (failure === undefined || !change.hadFile) {
       const owesReload = failure?.kind === 'reload'
       await target.save({ good: change.origin, change: undefined, owesReload })

@@ -2,8 +2,8 @@
  * Whole numbers from 2^53 on, which a `number` would round. Pure.
  *
  * A stored `bigint` reaches a template as text. A number that the template writes, parses or
- * computes is a `WideInteger`, because the engine knows no `bigint`: it would refuse one in JSON,
- * and never find it equal to the same digits in quotes.
+ * computes is a `WideInteger`, because the template engine does not support `bigint`: it would
+ * refuse one in JSON, and never find it equal to the same digits in quotes.
  */
 
 /** No ordinary field has a zero byte in its name. */
@@ -13,7 +13,7 @@ const DIGITS_MAX = 1_000
 const INTEGER = new RegExp(`^\\s*[-+]?\\d{1,${DIGITS_MAX}}\\s*$`)
 const LIMIT = 10n ** BigInt(DIGITS_MAX)
 
-/** It has the methods by which the engine compares. A template cannot reach them. */
+/** Has the comparison methods that the template engine calls. A template cannot call them. */
 export class WideInteger {
   readonly #value: bigint
 
@@ -53,7 +53,7 @@ export class WideInteger {
     return this.compare(other) <= 0
   }
 
-  /** @returns NaN if the other value is no number. */
+  /** @returns -1, 0 or 1; NaN if `other` is not a number. */
   private compare(other: unknown): number {
     const isNumeric = typeof other === 'number' || typeof other === 'string'
     const number = integerIn(other) ?? (isNumeric ? Number(other) : Number.NaN)
@@ -70,13 +70,13 @@ export function integerIn(value: unknown): bigint | undefined {
   return Number.isSafeInteger(value) ? BigInt(value as number) : undefined
 }
 
-/** The form of a computed integer in a template. @throws Error if it is too long. */
+/** Converts a computed integer for use in a template. @throws Error if it is too long. */
 export function fromInteger(value: bigint): number | WideInteger {
   if (value >= LIMIT || value <= -LIMIT) throw new Error(`a number has over ${DIGITS_MAX} digits`)
   return Number.isSafeInteger(Number(value)) ? Number(value) : new WideInteger(value)
 }
 
-/** The form of a wide integer among the parameters of a query, which are saved as JSON. */
+/** Encodes a wide integer as a query parameter, since those are saved as JSON. */
 export function markInteger(value: WideInteger): object {
   return { [MARK]: String(value) }
 }
@@ -109,7 +109,7 @@ export function exactJson(data: unknown, stringify: (data: unknown) => string): 
   )
 }
 
-/** Copies lists and maps, down to the values that `change` replaces. */
+/** Deep-copies arrays and objects, replacing each value for which `change` returns another. */
 function mapValues(data: unknown, change: (value: unknown) => unknown): unknown {
   const changed = change(data)
   if (changed !== data || typeof data !== 'object' || data === null) return changed

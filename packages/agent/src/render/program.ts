@@ -15,9 +15,9 @@ const PROBE_TIMEOUT_MS = 2_000
 const PROBE_FAILURES_MAX = 3
 
 /**
- * The program that reads the file: its check, its reload and its probe. Each returns what has
- * failed, or undefined. Commands are run as the user typed them; the path reaches them only in the
- * variable FILE, and data not at all.
+ * Runs the check, reload and probe of the program that reads the file. Each returns its failure, or
+ * undefined. Commands are run exactly as the user typed them: they get the path only through the
+ * variable FILE, and never get any data.
  */
 export class Program {
   constructor(
@@ -26,7 +26,7 @@ export class Program {
     private readonly ports: RenderPorts,
   ) {}
 
-  /** Whether the check finds the text only under the file's real name, as `nginx -t` does. */
+  /** Whether the check ignores $FILE and reads the file's real path, as `nginx -t` does. */
   get checksInPlace(): boolean {
     const { check } = this.settings
     return check !== undefined && !/\$\{?FILE\b|%FILE%/.test(check)

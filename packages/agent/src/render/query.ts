@@ -14,8 +14,8 @@ const PAUSE_MS = 100
 const RETRY_MS = 2_000
 
 /**
- * The current result of a SELECT. A subscription only says when to run it again, because its
- * changes do not keep the order of an ORDER BY.
+ * The current result of a SELECT. A subscription only triggers a new run of the query, because the
+ * changes that it delivers do not keep the order of an ORDER BY.
  */
 export class Query {
   /** Undefined before the first result. */
@@ -60,7 +60,7 @@ export class Query {
       } catch (error) {
         if (signal.aborted) return
         const { code, message } = error as CassioError
-        // A login that has worked may be renewed.
+        // A login that worked before may be renewed, so retry.
         const mayPass = code === 'CASSIO_UNAUTHORIZED' && this.reading !== undefined
         if (code === undefined || (isRejected(code) && !mayPass)) {
           this.failure = error as Error
@@ -82,7 +82,7 @@ export class Query {
     const value = plainValue(named, 'the result of the query') as object[]
     const before = this.reading
     if (JSON.stringify(value) === JSON.stringify(before?.value)) return
-    // Each row counts as a key, so that a verdict on a bad one outlasts changes of the others.
+    // Each row counts as a key, so that a bad row stays blocked while other rows change.
     const name = `sql/${fingerprint(this.text)}/`
     const versionOf = (row: object) => [name + fingerprint(JSON.stringify(row)), 'present'] as const
     this.reading = { value, versions: value.map(versionOf) }

@@ -3,8 +3,8 @@ import { quoted } from '../catalog/records'
 import { exactJson, WideInteger } from './integers'
 
 /**
- * Filters that make a value one word of a format. Each throws for a value that the format cannot
- * hold, so that the file is not changed. Pure.
+ * Template filters that quote a value as one token of a file format. Each throws for a value that
+ * the format cannot hold, so that the file is not changed. Pure.
  */
 export const QUOTE_FILTERS: Readonly<Record<string, (value: unknown) => string>> = {
   word(value) {
@@ -58,7 +58,7 @@ function inSingleQuotes(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`
 }
 
-/** JSON, without the characters that YAML or TOML forbid or take for line breaks. */
+/** JSON, with escapes for the characters that YAML or TOML forbid or read as line breaks. */
 function asJson(value: unknown): string {
   return exactJson(value ?? null, JSON.stringify).replace(
     /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g,

@@ -16,16 +16,16 @@ import { RENDERS_PREFIX } from './verdict'
 import { VerdictBoard } from './verdict-board'
 
 /**
- * Keeps one file equal to its template. Its parts:
+ * Renders a template to a configuration file, again whenever its data changes. The parts:
  * - `template`, `quote`: turn data into text
- * - `sources`: reads the data from mirrors and from each `query`; `drafts` joins both
+ * - `sources`, `query`: read the data from mirrors and SQL; `drafts` renders candidate texts
  * - `data`, `traits`, `verdict`, `rollout`: decide which text becomes the file, and when
- * - `installer`: the steps of a change, on the `target` and its `program`
- * - `file-guard`: decides when a file is restored that another program has changed
- * - `verdict-board`: shares verdicts with other hosts
+ * - `installer`: replaces the file (`target`), then reloads and probes its `program`
+ * - `file-guard`: decides when to restore a file that another program has changed
+ * - `verdict-board`: shares verdicts (reports that a change broke the program) between hosts
  */
 
-/** The pause before a reload that has failed is repeated. */
+/** The pause before a failed reload is retried. */
 const RELOAD_RETRY_MS = 30_000
 
 export interface RendererOptions {
@@ -36,7 +36,7 @@ export interface RendererOptions {
   /** Opens a mirror. The renderer closes it. */
   readonly mirror: (prefix: string) => SourceMirror
   readonly ports: RenderPorts
-  /** Writes the first text even if a verdict or a shrinkage would block it. */
+  /** Writes the first text even if a verdict or a sharply shrunken list would block it. */
   readonly accept?: boolean | undefined
   readonly onEvent?: ((event: RenderEvent) => void) | undefined
 }
@@ -52,7 +52,7 @@ export interface FileStatus {
   readonly file: string
   /** Why the file does not have the current data. Absent if it does. */
   readonly obstacle?: RenderBlocker
-  /** How often the file was replaced since the start, and how often that has failed. */
+  /** How many times since the start the file was replaced, and how many replacements failed. */
   readonly written: number
   readonly failed: number
   /** By the wall clock. */
@@ -69,7 +69,7 @@ export class Renderer {
   private readonly guard = new FileGuard()
   private template: Template
   private nextTemplate: Template | undefined
-  /** The text that the last rendering has left in the file, and the version that had it since. */
+  /** The text that the last rendering left in the file, and the file's version when last read. */
   private left: { readonly text: string | undefined; version?: string | undefined } | undefined
   private obstacle: RenderFailure | undefined = {
     kind: 'incomplete',
@@ -121,7 +121,7 @@ export class Renderer {
 
   /**
    * Locks the file for this process, and loads its state.
-   * @throws CassioError CASSIO_LOCKED, CASSIO_CORRUPT, or CASSIO_CONFIG for a path that is no use.
+   * @throws CassioError CASSIO_LOCKED, CASSIO_CORRUPT, or CASSIO_CONFIG for an unusable path.
    */
   static async open(options: RendererOptions): Promise<Renderer> {
     const { settings, ports } = options
@@ -157,7 +157,7 @@ export class Renderer {
     return { name, file, ...(obstacle && { obstacle: withoutFailure(obstacle) }), ...this.counts }
   }
 
-  /** Follows the data until `close`. It never fails: `status` and `onEvent` have the problems. */
+  /** Keeps the file current until `close`. Never rejects: see `status` and `onEvent` instead. */
   run(): Promise<void> {
     return this.loop(() => false)
   }
@@ -197,7 +197,7 @@ export class Renderer {
       let lookAtMs = 0
       while (!this.isClosed) {
         if (clock.monotonicMs() >= lookAtMs) {
-          // An error shows at the next change.
+          // Errors are ignored here: the next change reports them.
           await this.lookAtFile().catch(() => {})
           lookAtMs = clock.monotonicMs() + LOOK_MS
           continue
@@ -290,14 +290,14 @@ export class Renderer {
     }
     const fromMs = ports.clock.monotonicMs()
     const failure = await this.installer.install(text, good)
-    // A first file stays unless its check has failed.
+    // If there was no file before, the new one stays unless its check has failed.
     const isKept = failure === undefined || (present === undefined && failure.kind !== 'check')
     if (isKept) this.left = { text: Buffer.from(text).toString() }
     this.rollout.took(ports.clock.monotonicMs() - fromMs)
     if (failure !== undefined) {
       this.rollout.failed(text, failure, ports.clock.monotonicMs())
       this.reloadFailure = { obstacle: failure, retryAtMs: ports.clock.monotonicMs() + RECHECK_MS }
-      // The health draft may be waiting behind this one.
+      // Decide again now: the draft with only health changes may still be installable.
       this.retryAt(0)
       return this.countFailure(failure)
     }
@@ -321,7 +321,7 @@ export class Renderer {
     return this.reloadFailure?.obstacle
   }
 
-  /** A change may be half done, and an unchecked file must not wait for the next pass. */
+  /** Finishes any half-done change now: an unchecked file must not stay until the next pass. */
   private async failedToWrite({ message }: Error): Promise<RenderBlocker> {
     this.debouncer.taken()
     this.rollout.dueMs = undefined

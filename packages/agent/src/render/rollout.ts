@@ -6,29 +6,32 @@ import { findVerdict, type Verdict } from './verdict'
 /**
  * Decides which text becomes the file, and when. Pure.
  *
- * There are two drafts: `full` has all current data, and `health` has the values of the last good
- * file with the current servers. `full` must pass these gates, in this order:
+ * There are two drafts. `full` has all current data. `health` has the values of the last good file,
+ * with the current list of healthy servers. `full` must pass these gates, in this order:
  *
- *     rendered -> no verdict -> not shrunk -> not failed lately -> its random time has come
+ * 1. The template renders.
+ * 2. No host has reported that this change broke its program (a `Verdict`).
+ * 3. No list has lost more than half of its entries (a shrinkage), unless that has lasted.
+ * 4. The same text has not failed to install recently.
+ * 5. A random delay of up to `spreadMs` has passed, so that hosts change one after the other.
  *
  * While a gate blocks `full`, `health` is installed instead, so that a failing server is still
- * removed. In `health`, a service that has shrunk keeps its old servers, so that it does not stop
- * the others.
+ * removed. In `health`, a shrunken service keeps its old servers, so that it blocks no other
+ * service.
  *
- * The random time is the last gate, and is drawn again whenever an earlier gate has closed.
- * Otherwise the times of all hosts would pass while they wait there, and the next value would
- * reach them all together.
+ * The delay is the last gate, and is drawn again whenever an earlier gate has closed. Otherwise all
+ * hosts' delays would run out at the closed gate, and the next value would reach them together.
  */
 
-/** Older data changes no file. Mirrors of nodes of earlier releases are up to 30 s old. */
+/** Staler data changes no file. A mirror of an older release's nodes can be 30 s stale. */
 export const STALE_MS_MAX = 60_000
-/** How long a shrinkage must last before it is believed. */
+/** How long a list must stay below half of its former size before that is believed. */
 export const SHRINK_DELAY_MS = 300_000
 /** How often the gates are tried while one is closed. Far below `STALE_MS_MAX`. */
 export const RECHECK_MS = 5_000
 /** The pause after a failed change doubles from `RECHECK_MS` up to this. */
 const RETRY_MS_MAX = 300_000
-/** The failed texts that are remembered: both drafts, and those of a server that flaps. */
+/** How many failed texts are remembered: enough for both drafts while a server flaps. */
 const FAILURES_MAX = 8
 
 const SOURCE_NAMES: Readonly<Record<string, string>> = {
@@ -53,7 +56,7 @@ export const OBSTACLES = [
 export interface RenderBlocker {
   readonly kind: (typeof OBSTACLES)[number]
   readonly message: string
-  /** Comes from the command that has failed. */
+  /** The exit code of the command that failed. */
   readonly exitCode?: number
 }
 
@@ -76,7 +79,7 @@ export interface RolloutInput {
 }
 
 export interface Decision {
-  /** The draft to make the good file. Its text may be the present one. */
+  /** The draft to install as the good file. Its text may equal the present file's. */
   readonly draft?: Draft | undefined
   /** The obstacle that stops the full draft. */
   readonly obstacle?: RenderBlocker
@@ -100,9 +103,9 @@ export function isDraft(each: Draft | RenderBlocker | undefined): each is Draft 
 
 export class Rollout {
   /**
-   * When the waiting values are installed. The caller must decide at this time even while it
-   * gathers changes: all hosts gather at the same time, so hosts that had waited for the gathering
-   * to end would all install together.
+   * When the delayed values are due. The caller must call `decide` at this time even while it is
+   * debouncing changes. All hosts debounce at the same time, so if they waited for that to end,
+   * they would all install together.
    */
   dueMs: number | undefined
   private isAccepting: boolean
@@ -156,7 +159,7 @@ export class Rollout {
     this.failures.setNewest(text, { obstacle, pauseMs, untilMs: nowMs + pauseMs })
   }
 
-  /** Records that a change took this long. Waiting values wait longer by as much; see `dueMs`. */
+  /** Postpones `dueMs` by the time that an installation took, so that hosts stay spread out. */
   took(ms: number): void {
     if (this.dueMs !== undefined) this.dueMs += ms
   }

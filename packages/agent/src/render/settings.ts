@@ -6,7 +6,7 @@ import { PREFIXES_MAX } from './sources'
 export interface FileSettings {
   readonly template: string
   readonly file: string
-  /** Hosts with the same name share their verdicts. */
+  /** Hosts that use the same name warn each other of changes that break the program. */
   readonly name: string
   readonly check: string | undefined
   readonly run: string | undefined
@@ -32,8 +32,8 @@ const SIGNALS = ['HUP', 'USR1', 'USR2', 'INT', 'QUIT', 'TERM', 'WINCH']
 const DURATION_MS_MAX = 86_400_000
 
 /**
- * @param given Texts by the names of `FILE_FIELDS`; `follow` may be a list.
- * @param label Names a field in a problem, such as `--wait`.
+ * @param given The values by field name (`FILE_FIELDS`). All are text; `follow` may be a list.
+ * @param label Formats a field's name for a message, such as `--wait`.
  * @returns the settings, or all that is wrong with them.
  */
 export function readFileSettings(

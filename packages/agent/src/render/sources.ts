@@ -13,7 +13,7 @@ import { fingerprint, partsOf, plainValue, type Reading, type Source } from './d
 import { unmarkInteger } from './integers'
 import { Query, type QueryPorts } from './query'
 
-/** A node accepts 4,096 different watches, so each template may cause only a few. */
+/** A node accepts only 4,096 different watches, so each template may open only a few. */
 export const PREFIXES_MAX = 16
 /** Each query is a subscription at a node. */
 const QUERIES_MAX = 32
@@ -22,7 +22,7 @@ export type SourceMirror = Pick<Mirror, 'changes' | 'getEntry' | 'keys' | 'stale
 
 export interface SourcesOptions {
   readonly mirror: (prefix: string) => SourceMirror
-  /** Prefixes to follow in place of the common ones. */
+  /** Prefixes to mirror instead of the default, which is a key's part up to its first / or :. */
   readonly follow: readonly string[]
   readonly ports: QueryPorts
   /** Called when something has changed that was read since `begin`. */
@@ -59,19 +59,18 @@ export class Sources {
   private readonly queries = new Map<string, Query>()
   private readonly keysRead = new Set<string>()
   private readonly prefixesRead = new Set<string>()
-  /** In lower case. */
   private readonly servicesRead = new Set<string>()
 
   constructor(private readonly options: SourcesOptions) {}
 
-  /** The age of the oldest mirror that was read. */
+  /** The staleness of the stalest mirror or query that was read. */
   get staleMs(): number {
     const used = [...this.followed.values()].filter((each) => each.isUsed && each.isReady)
     const queries = [...this.queries.values()].filter(({ isUsed }) => isUsed)
     return Math.max(0, ...[...used.map(({ mirror }) => mirror), ...queries].map((s) => s.staleMs))
   }
 
-  /** Forgets what was read. */
+  /** Starts a new rendering: forgets which keys, prefixes and services were read. */
   begin(): void {
     this.keysRead.clear()
     this.prefixesRead.clear()
@@ -134,7 +133,7 @@ export class Sources {
     }
   }
 
-  /** @param statement The JSON of its text and parameters. */
+  /** @param statement A JSON array of the SQL text and its parameters. */
   private readQuery(statement: string): Reading {
     const { queries, options } = this
     const parts = JSON.parse(statement) as unknown[]
@@ -154,7 +153,7 @@ export class Sources {
     throw new Incomplete(`the rows of ${quoted(text)}`, query.failure)
   }
 
-  /** Finds the mirror of a key or prefix: that of its first part, which other hosts follow, too. */
+  /** Returns the mirror for a key or prefix. By default it covers the name's first segment. */
   private ready(name: string): Followed {
     if (name === '') throw new Error('a key or prefix cannot be empty')
     const chosen = this.options.follow.find((each) => name.startsWith(each))
@@ -214,7 +213,7 @@ export class Sources {
     for (const [prefix, followed] of this.followed) {
       if (!shouldClose(followed)) continue
       this.followed.delete(prefix)
-      // An agent's copy stays open.
+      // End the iterator too: a mirror that is shared with the agent stays open.
       void followed.changes.return?.()
       void followed.mirror.close()
     }

@@ -19,13 +19,13 @@ export interface Change {
   readonly wasWell: boolean
 }
 
-/** The state that must survive a restart. */
+/** The state that must survive a restart. `good` is the origin of the last good file. */
 export interface State {
   readonly good?: Origin | undefined
   readonly change?: Change | undefined
-  /** Set while the program has not taken the file, and there is no older one to go back to. */
+  /** Set while a reload has failed, and there is no older file to go back to. */
   readonly owesReload?: boolean | undefined
-  /** This host's verdict, until the cluster has it. */
+  /** This host's report of a harmful change, kept here until the cluster has stored it. */
   readonly verdict?: Verdict | undefined
 }
 
@@ -33,19 +33,19 @@ const STATE_FORMAT = 1
 const DENIED: ReadonlySet<unknown> = new Set(['EROFS', 'EACCES', 'EPERM'])
 
 /**
- * A rendered file, its new and old version, and its state. Each operation is atomic and durable.
- * The names of the other files begin with a dot, so that `include conf.d/*` does not match them.
+ * A rendered file on disk, with its new and old version and its saved state. Each operation is
+ * atomic and durable. The extra files begin with a dot, so that `include conf.d/*` skips them.
  *
- * A file that is written in place, as a mounted one must be, is not replaced atomically. But the
- * version that is copied into it is deleted only afterwards, so the copy is repeated after a crash.
+ * A file that is written in place, as a mounted file must be, is not replaced atomically. But the
+ * source of the copy is deleted only afterwards, so the copy is repeated after a crash.
  */
 export class Target {
   readonly stateDirectory: string
   isInPlace: boolean
   state: State = {}
-  /** The path of the new and the old version, without their endings. */
+  /** The path of the new and the old version, without `.new` and `.old`. */
   private stem: string
-  /** The file as it was last seen. If it is deleted, the next one gets this mode and owner. */
+  /** The file as last seen. If it is deleted, its replacement gets this mode and owner. */
   private lastSeen: FileFacts | undefined
 
   /** @param path Absolute, and not a link. */
@@ -123,8 +123,8 @@ export class Target {
     const write = () => this.write(`${path}.new`, Buffer.from(JSON.stringify(state)), false)
     await write().catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
-      // The state was deleted. If the file's directory is gone as well, it must not be made here,
-      // because it would be private.
+      // The state directory was deleted. `resolve` fails if the file's directory is gone too:
+      // created here, it would get private permissions.
       await this.files.resolve(this.path)
       await this.disk.makeDirectory(this.stateDirectory)
       await write()
@@ -160,14 +160,14 @@ export class Target {
     for (const path of [this.newPath, this.oldPath]) await unlessMissing(this.disk.unlink(path))
   }
 
-  /** Consumes the file `from`. @throws ENOENT if it is missing. */
+  /** Moves `from` over the file, by renaming or copying. @throws ENOENT if `from` is missing. */
   private async replaceBy(from: string): Promise<void> {
     const { disk, files, path } = this
     if (!this.isInPlace || (await this.version()) === undefined) {
       try {
         return await disk.rename(from, path)
       } catch (error) {
-        // The file is mounted, although that was not known at the start.
+        // EBUSY: the file is a mount point, although that was not known at the start.
         if ((error as NodeJS.ErrnoException).code !== 'EBUSY') throw error
       }
     }

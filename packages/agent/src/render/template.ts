@@ -7,7 +7,7 @@ import { QUOTE_FILTERS } from './quote'
 import type { Draft } from './rollout'
 
 const TEMPLATE_CHARACTERS_MAX = 1024 * 1024
-/** Limits the file, and the characters and list items that one rendering may make. */
+/** Limits the file's length, and the characters and list items that a rendering may allocate. */
 const TEXT_CHARACTERS_MAX = 16 * 1024 * 1024
 /** Rendering blocks the process, and an agent must not miss its heartbeats. */
 const RENDER_MS_MAX = 3_000
@@ -36,7 +36,7 @@ export class Template {
   private lookUp: (source: Source) => unknown = () => undefined
 
   /**
-   * @param text Any line ends; the result has line feeds.
+   * @param text May have any line endings; the output has line feeds.
    * @param name Names the template in errors.
    * @throws CassioError CASSIO_INVALID with line and column.
    */
@@ -114,7 +114,7 @@ export class Template {
 }
 
 function makeLiquid(): Liquid {
-  // An agent without files does not load the engine.
+  // Loaded lazily, so that an agent that renders no files does not load LiquidJS.
   const engine = require('liquidjs') as typeof import('liquidjs')
   const { Drop, Liquid, filters } = engine
   const liquid = new Liquid({
@@ -161,8 +161,8 @@ function makeLiquid(): Liquid {
 }
 
 /**
- * A map whose entries are read when a template names them. With `ownPropertyOnly`, LiquidJS asks
- * whether a property exists before it reads it; its own probes, such as `then`, do not.
+ * A map whose entries are read only when a template names them. With `ownPropertyOnly`, LiquidJS
+ * checks that a property exists before it reads it. Its internal reads, such as `then`, skip that.
  */
 function onDemand(read: (name: string) => unknown, list: () => string[]): object {
   return new Proxy(Object.create(null), {

@@ -2,18 +2,16 @@ import { type Service, serviceKey } from '../catalog/records'
 import { type Data, fingerprint, partsOf, type Reading, type TraitField } from './data'
 
 /**
- * A *trait* is the tags, or the meta data, of an instance. It is *proven* if an instance of the
- * same service has had it in a good file. Pure.
+ * A *trait* is the tags, or the meta data, of a service's instance. A trait is *proven* if an
+ * instance of the same service has had it in a file that was installed successfully. Pure.
  *
- * An instance that enters a list is a health change, unless the template reads a trait of it that
- * is not proven. Then it is a value change, which waits and can get a verdict. The verdict names
- * the trait and not the instance, so it also stops the next instance of the same release.
+ * A new instance is normally added to the file immediately. But if the template reads an unproven
+ * trait of it, the change is delayed like any new value, and a `Verdict` can block it. The verdict
+ * names the trait, not the instance, so it also blocks the next instance of the same release.
  */
 
 export const TRAIT_FIELDS: readonly TraitField[] = ['tags', 'meta']
-/**
- * The traits that a service remembers of instances that have left, so that these return at once.
- */
+/** How many traits of departed instances a service remembers, so they can return without delay. */
 const FORMER_TRAITS_MAX = 1_024
 /** How much of a trait its name shows. */
 const SHOWN_CHARACTERS = 40
@@ -44,7 +42,7 @@ export function withoutNewTraits(
   return { ...reading, value, versions: reading.versions.filter(([key]) => keys.has(key)) }
 }
 
-/** Returns the data to save with a good file: each service remembers the traits that have left. */
+/** Returns the data to save with a good file, adding the traits of departed instances. */
 export function withFormerTraits(data: Data, good: Data): Data {
   const remembering = new Map(data)
   for (const [source, reading] of data) {
@@ -80,7 +78,7 @@ function provenBy(good: Reading | undefined, fields: readonly TraitField[]): Set
   return new Set(good && [...traitsOf(good, fields), ...(good.formerTraits ?? [])])
 }
 
-/** The name is shown in messages about verdicts. */
+/** Names a trait. The name is partly readable, because messages about verdicts show it. */
 function traitOf(instance: Service, field: TraitField): string {
   const { name, tags, meta } = instance
   const items = field === 'tags' ? tags : Object.entries(meta).map((pair) => pair.join('='))

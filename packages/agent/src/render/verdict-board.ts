@@ -9,11 +9,11 @@ import { parseVerdict, RENDERS_PREFIX, type Verdict } from './verdict'
 export interface BoardNames {
   readonly name: string
   readonly host: string
-  /** Whether verdicts are required. If not, a user who may not read them renders anyway. */
+  /** Whether rendering requires the verdicts. If not, it goes on without the grant to read them. */
   readonly isNeeded: boolean
 }
 
-/** The verdicts on one file, at `renders/NAME/HOST`. */
+/** Shares verdicts (reports of harmful changes) on one file, in the keys `renders/NAME/HOST`. */
 export class VerdictBoard {
   /** Resolves when no write is under way. */
   settled: Promise<void> = Promise.resolve()
@@ -54,7 +54,7 @@ export class VerdictBoard {
     }
   }
 
-  /** Sends the saved verdict until the cluster has it, and then forgets it. */
+  /** Publishes this host's saved verdict until the cluster has it, then drops the saved copy. */
   async keepUp(): Promise<void> {
     const { verdict } = this.target.state
     if (verdict === undefined) return
@@ -63,13 +63,13 @@ export class VerdictBoard {
     else this.publish()
   }
 
-  /** Begins to write the saved verdict. A host that is cut off must not wait for this. */
+  /** Starts writing the saved verdict, without waiting: the host may be cut off. */
   publish(): void {
     const { verdict } = this.target.state
     this.write(() => this.client.set(this.prefix + this.names.host, verdict, LASTING))
   }
 
-  /** Removes this host's verdict, because its file has all current data. */
+  /** Removes this host's verdict from the cluster. Called once the file has all current data. */
   withdraw(): void {
     if (this.own !== undefined) this.write(() => this.client.del(this.prefix + this.names.host))
   }

@@ -3,7 +3,7 @@ import { isHostName } from '../catalog/records'
 import { type Data, partsOf } from './data'
 import { newTraits, traitsOf } from './traits'
 
-/** A host's report that some value changes have broken its program. Pure. */
+/** A host's report that some changed values broke its program. Other hosts then skip them. */
 export interface Verdict {
   readonly host: string
   /** The fingerprint of the template. Another template may cope with the same values. */
@@ -18,10 +18,9 @@ export const RENDERS_PREFIX: string = KEY_KINDS.render.prefix
 const ABSENT = 'absent'
 const PRESENT = 'present'
 
-/** Keeps a verdict small. With fewer keys it applies to more data, never to less. */
+/** Keeps a verdict small. Dropping keys is safe: the verdict then blocks more, never less. */
 export const VERDICT_KEYS_MAX = 64
 
-/** @returns undefined for a value that is not a verdict. */
 export function parseVerdict(value: unknown): Verdict | undefined {
   if (!isObject(value)) return undefined
   const { host, template, changes, reason } = value
@@ -36,7 +35,7 @@ export function parseVerdict(value: unknown): Verdict | undefined {
   return isValid ? { host, template, changes, reason } : undefined
 }
 
-/** @returns the new version of each key that has had a value change, and the new traits. */
+/** Maps each key or trait that differs from `good` to its new version. Ignores health changes. */
 export function valueChanges(data: Data, good: Data): Map<string, string> {
   const changes = new Map<string, string>()
   for (const [source, reading] of data) {
@@ -54,11 +53,11 @@ export function valueChanges(data: Data, good: Data): Map<string, string> {
 }
 
 /**
- * Finds a verdict whose changes are all in `data`, unless the last good rendering already had them
- * all.
+ * Finds a verdict that blocks `data`: all its changes are in `data`, and at least one of them is
+ * not yet in the last good file.
  *
- * A hash of all data would not do: the next health change would alter it, and unblock the bad
- * value. Nor may one matching key be enough: after the bad key is fixed, the other changes must be
+ * A hash of all data would not do: the next health change would alter the hash, and unblock the bad
+ * value. Nor is one matching key enough: once the bad key is fixed, the other changes must be
  * rendered.
  */
 export function findVerdict(

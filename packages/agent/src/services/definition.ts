@@ -17,10 +17,9 @@ export interface Definition extends Omit<Service, 'host' | 'status' | 'reason'> 
   readonly allowsTagOverride?: boolean | undefined
 }
 
-/** The host on which services run. */
 export interface HostIdentity {
   readonly host: string
-  /** The address of services that name none. */
+  /** The default address of the host's services. */
   readonly address: string
 }
 
@@ -28,12 +27,12 @@ export const CHECKS_MAX = 16
 
 const FIELDS = 'name id address port tags meta check every timeout failures remove-after'.split(' ')
 
-/** Checks get the ids that Consul gives them, by which programs report to ttl checks. */
+/** The id that Consul would give the check. Programs use this id to report to a ttl check. */
 export function checkId(serviceId: string, index: number, count: number): string {
   return count === 1 ? `service:${serviceId}` : `service:${serviceId}:${index + 1}`
 }
 
-/** Collects the mistakes of several fields, so that all are reported at once. */
+/** Collects the mistakes of several fields, so that all are reported together. */
 export class Mistakes {
   readonly all: string[] = []
 
@@ -67,7 +66,7 @@ export function readDefinition(fields: unknown, identity: HostIdentity): Definit
   const id = fields.id ?? (port === 0 ? name : `${name}-${port}`)
   const record = { id, name, address, port, tags: listOf(tags), meta }
   const problems = serviceProblems({ ...record, host: identity.host, status: 'passing' })
-  // A mistake in the name or the port is not reported again for the id that is made of them.
+  // A default id is made of the name and the port, so do not report their mistakes twice.
   const isOwn = (problem: string) => fields.id !== undefined || !problem.startsWith('id ')
   mistakes.all.push(...problems.filter(isOwn))
   const terms = {

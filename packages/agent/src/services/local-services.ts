@@ -6,7 +6,7 @@ import { type CheckPorts, CheckRunner } from '../checks/check-runner'
 import type { Definition, HostIdentity } from './definition'
 import type { Registrar } from './registrar'
 
-/** The most services on one host: half of a lease's key limit, as deleted keys count for 10 s. */
+/** Half of a lease's key limit, because deleted keys still count against it for 10 s. */
 export const SERVICES_MAX = 5_000
 
 export interface LocalService {
@@ -26,7 +26,7 @@ interface Entry extends LocalService {
   readonly onOverdue: (() => void) | undefined
 }
 
-/** The services of this process: it runs their checks, and gives their records to the registrar. */
+/** Runs the checks of this process's services, and passes their records to the `Registrar`. */
 export class LocalServices {
   /** The checks of the host as a whole, by id. They count for each of its services. */
   readonly hostMonitors = new Map<string, CheckRunner>()
@@ -35,7 +35,7 @@ export class LocalServices {
   /** Called after each report to a ttl check, with whether it changed the status. */
   onReport: ((isChange: boolean) => void) | undefined
   private readonly entries = new Map<string, Entry>()
-  /** By the name in lower case, and then as the key of the maintenance spells it. */
+  /** Maintenance reasons, by lower-case service name, then by the name as its key spells it. */
   private readonly reasonsByName = new Map<string, Map<string, string>>()
   private isOpen = false
   private isDraining = false
@@ -54,7 +54,6 @@ export class LocalServices {
     return [...this.entries.values()]
   }
 
-  /** The checks of all services, and those of the host. */
   allMonitors(): CheckRunner[] {
     return [...this.all().flatMap(({ monitors }) => monitors), ...this.hostMonitors.values()]
   }
@@ -149,7 +148,7 @@ export class LocalServices {
     this.publishAll()
   }
 
-  /** Begins to register. Before this, a service in maintenance could be listed as healthy. */
+  /** Starts registering. Call it once maintenance is known, or a service could show as healthy. */
   open(): void {
     this.isOpen = true
     this.publishAll()

@@ -7,8 +7,8 @@ import type { LocalServices } from './local-services'
 
 /**
  * A service is in maintenance on a host while the key `maintenance/NAME/HOST` exists. The key is
- * under no lease, so it outlasts restarts. The holder of the service's lease follows the whole
- * prefix, because nodes accept only a limited number of different watches.
+ * not under a lease, so it outlasts restarts. The process that registers the service watches the
+ * whole prefix, because nodes accept only a limited number of different watches.
  */
 export const MAINTENANCE_PREFIX: string = KEY_KINDS.maintenance.prefix
 
@@ -37,12 +37,12 @@ export async function setMaintenance(
   }
 }
 
-/** Whether a text may stand in a record as the reason. */
+/** Whether `reason` is valid as the maintenance reason in a service's record. */
 export function isReason(reason: unknown): reason is string {
   return typeof reason === 'string' && problemsOf('x', 'x', reason).length === 0
 }
 
-/** Applies the keys of this host to its services, and lets them register once it knows all keys. */
+/** Applies this host's maintenance keys to its services, and calls `open` once all are loaded. */
 export async function followMaintenance(
   mirror: Pick<Mirror, 'changes'>,
   services: LocalServices,

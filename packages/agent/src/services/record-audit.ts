@@ -3,25 +3,25 @@ import { forEachLimited, type Ports, Sleeper, sleep } from '@cassiopeia/env'
 import { type CassioError, writeJson } from '@cassiopeia/protocol'
 
 /**
- * Notices that another client has deleted or overwritten a key of this process. A lease does not:
- * its heartbeats go on without its keys.
+ * Detects that another client has deleted or overwritten a key that this process registered. The
+ * lease cannot detect that: its heartbeats go on without its keys.
  *
- * Only a read at QUORUM proves the damage, because a copy may lag behind our own writes. The first
- * read after a write learns its stamp. From then on a key is not read while a current copy shows
- * that stamp. Equal values are not enough: a plain write of the same value, as by an import, takes
- * the key out of the lease, and it would outlive this process.
+ * Only a read at QUORUM proves the damage, because a mirror may lag behind our own writes. The
+ * first read after a write learns the write's stamp. From then on, the key is not read while a
+ * current mirror shows that stamp. Equal values are not enough: a plain write of the same value, as
+ * by an import, takes the key out of the lease, and the key would outlive this process.
  *
- * A process without copies reads its keys at each round. A watch of each key would be quicker, but
- * nodes accept few different watches; one of all services would grow with the cluster.
+ * A process without mirrors reads its keys in every round. Watching each key would be quicker, but
+ * nodes accept few different watches, and a watch of all services would grow with the cluster.
  */
 
 /** One successful write of a key. */
 export interface StoredRecord {
   readonly value: object
   stamp?: string
-  /** Whether a copy has shown another value, and no read has cleared that up. */
+  /** Whether a mirror has shown another value, and no read has cleared that up yet. */
   isDoubted?: boolean
-  /** If the key may not be read: when it is written again without a reason. */
+  /** Set if we lack the grant to read the key: the time at which to rewrite it just in case. */
   rewriteAtMs?: number
 }
 
@@ -38,9 +38,9 @@ export interface AuditOptions {
 const ROUND_MS = 5_000
 /** The least time between two rounds. It bounds a fight with a program that keeps writing a key. */
 const PAUSE_MS = 250
-/** An older copy is cut off from its source, so its stamps prove nothing. */
+/** A staler mirror is cut off from its source, so its stamps prove nothing. */
 const STALE_MS_MAX = 20_000
-/** Each refused read is a line in the audit log. */
+/** How often an unreadable key is rewritten. Rarely, as each refused read is in the audit log. */
 const UNREADABLE_MS = 60_000
 const READS_IN_FLIGHT_MAX = 16
 
@@ -57,7 +57,6 @@ export class RecordAudit {
     this.sleeper = new Sleeper(ports.timers)
   }
 
-  /** Audits until `close`. */
   async run(): Promise<void> {
     while (!this.isClosed) {
       if (!this.isUrgent) await this.sleeper.sleep(ROUND_MS)
@@ -70,7 +69,7 @@ export class RecordAudit {
     }
   }
 
-  /** Call this when a key of a copy has changed. */
+  /** Call this when a key has changed in a mirror. */
   onChange(key: string): void {
     const record = this.options.stored.get(key)
     if (record === undefined) return
@@ -96,7 +95,7 @@ export class RecordAudit {
   private async read(key: string, record: StoredRecord): Promise<void> {
     const { stored, onDamaged } = this.options
     const report: AuditOptions['onDamaged'] = (...damage) => {
-      // After a newer write of ours, the answer may be about either.
+      // If we have written the key again meanwhile, the read may have seen either write.
       if (stored.get(key) === record) onDamaged(...damage)
     }
     const nowMs = this.ports.clock.monotonicMs()

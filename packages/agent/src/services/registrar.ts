@@ -6,7 +6,7 @@ import { type KeyCopy, RecordAudit, type StoredRecord } from './record-audit'
 export interface RegistrarOptions {
   readonly leaseName: string
   readonly ttlMs?: number | undefined
-  /** The mirror that has a key, if there is one. Report its changes to `onCopyChanged`. */
+  /** Returns the mirror that covers a key, if any. Report its changes to `onCopyChanged`. */
   readonly copyOf?: ((key: string) => KeyCopy | undefined) | undefined
   /** Called for each key that the cluster has refused because of the login or its grants. */
   readonly onRefused?: ((error: CassioError) => void) | undefined
@@ -14,9 +14,9 @@ export interface RegistrarOptions {
 
 const BACKOFF_MS_MIN = 250
 const BACKOFF_MS_MAX = 3_000
-/** Grants rarely change, and each refusal is a line in the audit log. */
+/** The pause after a refusal. Grants rarely change, and each refusal is in the audit log. */
 const REFUSED_PAUSE_MS = 30_000
-/** A new session of a lease must write its keys within 5 s, or they vanish for a moment. */
+/** A retaken lease must write its keys again within 5 s, or they vanish for a moment. */
 const WRITES_IN_FLIGHT_MAX = 32
 
 export function isRefusal(error: unknown): boolean {
@@ -28,29 +28,27 @@ function isForbidden(error: unknown): boolean {
 }
 
 /**
- * Keeps the keys of one lease equal to the values that it is given. It writes a key when its value
- * differs, or when the audit finds it deleted or overwritten, and tries again after failures. One
- * key that fails does not delay the others. The lease takes itself again after a loss.
+ * Keeps the keys of one lease equal to the values given to `put`. It writes a key when its value
+ * changes, or when `RecordAudit` finds it deleted or overwritten, and retries after failures. A
+ * failing key does not delay the others. A lost lease is retaken automatically.
  *
- * A key that a later lease has written needs a session with a higher fence. The registrar starts
- * one for a key that it has just been given, and otherwise waits until the key has no value. If two
- * processes both took it back, all hosts would see it flap.
+ * If a newer lease has written a key, our lease must be retaken to get a higher fence. The
+ * registrar does that for a key that it has only just been given. For any other key it waits until
+ * the key has no value: if two processes kept taking a key back, all hosts would see it flap.
  */
 export class Registrar {
-  /** The keys whose last write has failed. */
   readonly failures = new Map<string, CassioError>()
-  /** Whether any write has succeeded. */
   hasWritten = false
   private readonly wanted = new Map<string, object>()
   private readonly unwritten = new Set<string>()
-  /** The wanted keys that the present session has written. */
+  /** The wanted keys that have been written since the lease was last taken. */
   private readonly stored = new Map<string, StoredRecord>()
   /** The wanted keys that have never been written. */
   private readonly claimed = new Set<string>()
   private readonly audit: RecordAudit
   private readonly sleeper: Sleeper
   private lease: Lease | undefined
-  /** Why the lease is lost, until it is back with its keys. */
+  /** Why the lease was lost. Set until the lease has been retaken with its keys. */
   private loss: string | undefined
   private needsHigherFence = false
   private isTaking = false
@@ -97,7 +95,7 @@ export class Registrar {
     else if (!this.wanted.has(key)) this.claimed.add(key)
     if (value === undefined) this.wanted.delete(key)
     else this.wanted.set(key, value)
-    // Even a delete that will be refused must reach the lease, or it would write the key again.
+    // Even a delete that will be refused must reach the lease, or the lease would rewrite the key.
     if (value === undefined && this.lease === undefined) this.markDone(key)
     else this.markUnwritten(key)
     this.wake()
@@ -181,7 +179,7 @@ export class Registrar {
     const { leaseName, ttlMs } = this.options
     const { logger } = this.ports
     const before = this.lease
-    // The new session ends the one before, which must not count as a loss.
+    // Taking the lease again ends its previous session, which must not be logged as a loss.
     this.isTaking = true
     const ifOurs =
       <Given>(run: (given: Given) => void) =>
@@ -221,7 +219,7 @@ export class Registrar {
     this.loss = undefined
     this.needsHigherFence = false
     for (const key of this.wanted.keys()) this.markUnwritten(key)
-    // This only keeps it from taking the name again; its keys now belong to the new session.
+    // The release only stops the old session from retaking the lease; the new one has the keys.
     if (before === undefined) void this.audit.run()
     else void before.release().catch(() => {})
   }
@@ -253,8 +251,8 @@ export class Registrar {
   }
 
   /**
-   * Whether a key that a later lease has written is new to this process, has no value, or
-   * cannot be read.
+   * Whether to take back a key that a newer lease has written. Yes, if this process has never
+   * written the key, if the key has no value, or if we lack the grant to read it.
    */
   private async mayTakeOver(key: string): Promise<boolean> {
     if (this.claimed.delete(key)) return true

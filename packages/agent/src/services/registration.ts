@@ -27,7 +27,7 @@ export const REPORTS: Readonly<Record<string, CheckStatus>> = Object.freeze({
   fail: 'critical',
 })
 
-/** A shutdown waits this long for the cluster to take the status 'draining'. */
+/** A shutdown waits this long for the status 'draining' to be written to the cluster. */
 const DRAINING_WRITE_MS = 1_000
 
 /** One service under a lease of its own: what `cassio service` runs. */

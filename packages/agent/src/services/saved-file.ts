@@ -5,9 +5,9 @@ export interface SavedFilePorts {
   readonly logger: Logger
 }
 
-/** A JSON file that is replaced atomically. All changes during one write share the next. */
+/** A JSON file that is replaced atomically. All saves during one write share the next write. */
 export class SavedFile {
-  /** Resolves when all that `save` was called for has been written. It never fails. */
+  /** Resolves when all `save` calls so far have been written. It never rejects. */
   written: Promise<void> = Promise.resolve()
   private isQueued = false
 
@@ -22,7 +22,6 @@ export class SavedFile {
     private readonly contents: () => object,
   ) {}
 
-  /** @returns `written`. */
   save(): Promise<void> {
     const { path } = this
     if (path === undefined || this.isQueued) return this.written

@@ -3,19 +3,19 @@ import type { CheckStatus } from '../checks/check'
 import type { LocalServices } from './local-services'
 import { SavedFile } from './saved-file'
 
-/** The time is that of the wall clock, since no other clock runs across a restart. */
+/** `atMs` is wall-clock time, since no other clock runs across a restart. */
 type SavedReport = readonly [checkId: string, status: CheckStatus, output: string, atMs: number]
 
-/** A report with the same status waits this long, so that frequent ones share a write. */
+/** A report with an unchanged status is saved this much later, so that reports share a write. */
 const SAME_STATUS_MS = 1_000
 /** Keeps the file small, because it is written as a whole. */
 const OUTPUT_CHARACTERS_MAX = 256
 const STATUSES: readonly unknown[] = ['passing', 'warning', 'critical']
 
 /**
- * Keeps the last report to each ttl check in a file, so that it counts for the rest of its time
- * after a restart. A crash can only make a check expire earlier: a change of the status is written
- * before the report is answered.
+ * Saves the last report to each ttl check in a file, so that after a restart the report stays valid
+ * for the rest of its TTL. A crash can only make a check expire earlier, because a change of the
+ * status is written before the report is answered.
  */
 export class SavedReports {
   private readonly file: SavedFile
@@ -35,7 +35,7 @@ export class SavedReports {
     return this.file.written
   }
 
-  /** Gives the checks their reports, and saves further ones. Call it when all checks exist. */
+  /** Restores the saved reports, and starts saving new ones. Call it once all checks exist. */
   async load(): Promise<void> {
     const { path, services, ports } = this
     if (path === undefined) return
@@ -44,7 +44,7 @@ export class SavedReports {
       const saved = JSON.parse(String(await ports.disk.readFile(path)))
       for (const [id, status, output, atMs] of saved.reports as SavedReport[]) {
         if (!STATUSES.includes(status) || !Number.isFinite(atMs)) continue
-        // If the clock was set back, the report counts for its whole time, and no longer.
+        // If the clock was set back, the report gets its full TTL, but no more.
         const ageMs = Math.max(0, ports.clock.wallMs() - atMs)
         monitors.get(id)?.report({ status, output: String(output) }, ageMs)
       }

@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellPage } from './cell-source'
 
-/** A page ends with the cell that reaches this size. */
+/** A page of cells is closed as soon as it reaches this size. */
 export const PAGE_BYTES: number = 1024 * 1024
 
 export function partitionOfCell(cells: Buffer, at: number, partitionBits: number): number {
@@ -17,21 +17,20 @@ export function partitionOfCell(cells: Buffer, at: number, partitionBits: number
   return partitionOfKeyAt(cells, from, to, keyHash(cells, from, to), partitionBits)
 }
 
-/** A cell in a buffer, and the partition of its key. */
 export interface PlacedCell {
   readonly cells: Buffer
   readonly at: number
   readonly partition: number
 }
 
-/** Orders cells as a `CellSource` does. @returns 0 for two cells of the same key. */
+/** Orders cells by partition, then by key. @returns 0 for two cells of the same key. */
 export function comparePlaces(a: PlacedCell, b: PlacedCell): number {
   if (a.partition !== b.partition) return a.partition - b.partition
   const aFrom = a.at + CELL_HEADER_BYTES
   const bFrom = b.at + CELL_HEADER_BYTES
   const aLength = cellKeyLength(a.cells, a.at)
   const bLength = cellKeyLength(b.cells, b.at)
-  // Most keys differ early, where a loop is several times as fast as a call of native code.
+  // Most keys differ early, and then a loop is several times as fast as `Buffer.compare`.
   for (let i = 0, common = Math.min(aLength, bLength); i < common; i += 1) {
     const difference = a.cells[aFrom + i]! - b.cells[bFrom + i]!
     if (difference !== 0) return difference
@@ -39,7 +38,7 @@ export function comparePlaces(a: PlacedCell, b: PlacedCell): number {
   return aLength - bLength
 }
 
-/** Copies cells, which come in their order, into pages. */
+/** Copies cells into pages. The cells must be added in order of partition and key. */
 export class PageBuilder {
   private packer = new CellPacker()
   private firstPartition = 0
@@ -68,7 +67,6 @@ export class CellCursor implements PlacedCell {
   cells: Buffer = Buffer.alloc(0)
   at = 0
   partition = 0
-  /** The partition of the page's last cell. */
   lastPartition = 0
   private readonly pages: AsyncIterator<CellPage>
 

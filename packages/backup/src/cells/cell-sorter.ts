@@ -6,7 +6,7 @@ import { SpilledCells } from './spilled-cells'
 
 /** Cells are sorted in memory up to this size. */
 const RUN_BYTES = 16 * 1024 * 1024
-/** The objects that refer to a cell while it is sorted take about this much. */
+/** The approximate memory, per cell, of the objects that the sort allocates. */
 const OVERHEAD_BYTES = 160
 
 /** An external merge sort: it writes sorted runs to scratch files, and merges those. */
@@ -21,7 +21,7 @@ export class CellSorter {
     private readonly runBytes: number = RUN_BYTES,
   ) {}
 
-  /** @param cell It is not copied. */
+  /** @param cell Kept by reference, not copied. */
   add(cell: Buffer): void {
     this.cells.push(cell)
     this.bytes += cell.length + OVERHEAD_BYTES

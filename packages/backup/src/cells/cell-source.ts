@@ -1,23 +1,23 @@
 import type { Keyspace } from '@cassiopeia/protocol'
 
 /**
- * The cells of a cluster at one moment, or those that changed since an earlier moment. A cut is
- * one, and so is a saved point.
+ * The cells of a cluster at one moment, or those that changed since an earlier moment. Both a *cut*
+ * (a snapshot of the live nodes) and a *point* (one saved backup) implement this.
  *
- * Cells are as the replicas store them: with tombstones, expired values, locks and hidden keys.
- * Locks are resolved only after a chain's points are merged, because a transaction's record and
- * the keys that it has locked may be in different points.
+ * Cells are as the replicas store them: with tombstones, expired values, transaction locks and
+ * hidden keys. Locks are resolved only after a full backup and its increments are merged, because a
+ * transaction's record and the keys that it has locked may be in different points.
  *
- * Keys have the 18 bytes of their keyspace, and each keyspace has its own block of partitions.
+ * Keys include their 18-byte keyspace prefix, and each keyspace has its own block of partitions.
  *
  * Each method may be called several times, and starts from the beginning each time.
  */
 export interface CellSource {
-  /** Each keyspace has 2 to this power of partitions. They decide the order of the cells. */
+  /** Each keyspace has 2^partitionBits partitions. Cells are ordered by partition first. */
   readonly partitionBits: number
-  /** The keyspaces besides keyspace 0 that it has, by number. */
+  /** The source's keyspaces besides keyspace 0, ordered by number. */
   readonly keyspaces?: readonly Keyspace[] | undefined
-  /** The records of transactions in all keyspaces, which a reader needs before it meets a lock. */
+  /** The transaction records of all keyspaces, which a reader needs to resolve locks. */
   records(): AsyncIterable<CellPage>
   /** All other cells. */
   cells(options?: CellsOptions): AsyncIterable<CellPage>
@@ -30,15 +30,15 @@ export interface CellsOptions {
   readonly toPartition?: number | undefined
   /** The reader needs only keys with this prefix. A source may return others, too. */
   readonly prefix?: Buffer | undefined
-  /** The reader needs none of `HIDDEN_KEYS`. A source may return them nevertheless. */
+  /** The reader needs no internal keys (`HIDDEN_KEYS`). A source may return them nevertheless. */
   readonly withoutHidden?: boolean | undefined
-  /** The reader needs no chunk or tail of a file. A source may return them nevertheless. */
+  /** The reader does not need the content of files. A source may return it nevertheless. */
   readonly withoutFileContent?: boolean | undefined
 }
 
 /**
- * Cells in ascending order of partition and key, also from one page to the next. A page has about
- * 1 MiB, unless one cell is larger. The reader may keep its buffer.
+ * Cells in ascending order of partition and key, also from one page to the next. A page has about 1
+ * MiB, unless one cell is larger. The reader may keep the page's buffer.
  */
 export interface CellPage {
   /** One cell after the other, as `CellPacker` writes them. Never empty. */
@@ -48,15 +48,15 @@ export interface CellPage {
   readonly lastPartition: number
 }
 
-/** The facts about the moment of a cut, besides its cells. */
+/** Describes the cluster at the moment of a cut. */
 export interface Moment {
   readonly clusterId: string
-  /** The cluster's clock when the stores were held. It names the point, and orders no writes. */
+  /** The cluster's clock at the cut. It only names the backup, and does not order writes. */
   readonly takenAtMs: number
   readonly featureLevel: number
   /** The users, their grants and limits, as the cluster map encodes them. Absent without users. */
   readonly access?: Buffer | undefined
-  /** The keyspaces besides keyspace 0 that were not dropped, by number. */
+  /** The keyspaces besides keyspace 0 that were not dropped, ordered by number. */
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
   /** The keyspaces that were not read, because too many of their replicas were down. */
   readonly lacking?: readonly Keyspace[] | undefined
@@ -66,14 +66,13 @@ export interface Moment {
 
 /** A keyspace with its settings at the moment of a cut. */
 export interface SavedKeyspace extends Keyspace {
-  /** Whether the cut has all its cells. Its cells in earlier points of a chain then do not count. */
+  /** Whether the cut has all the keyspace's cells. Its cells in earlier points are then ignored. */
   readonly isWhole: boolean
 }
 
-/** The nodes behind a cut. They tell the lines of twins apart. */
+/** The nodes of a cut. They tell apart the backups of clones that share a cluster id. */
 export interface Lineage {
-  /** The id and the address of each node that was held. */
+  /** The id and the address of each node that took part in the cut. */
   readonly nodes: readonly (readonly [id: string, address: string])[]
-  /** The ids of all members. */
   readonly members: readonly string[]
 }

@@ -11,14 +11,14 @@ import {
 import { PageBuilder, partitionOfCell } from './cell-pages'
 import type { CellPage, CellSource, Moment } from './cell-source'
 
-/** Selects cells by their keyspace. Numbers are reused, so a partition does not identify it. */
+/** Selects cells by keyspace id. The partition is not enough: keyspace numbers are reused. */
 
 function keyspaceIdOfCell(cells: Buffer, at: number): number {
   const from = at + CELL_HEADER_BYTES
   return keyspaceIdOfKey(cells, from, from + cellKeyLength(cells, at))
 }
 
-/** Returns the cells of the keyspaces with these ids, and stops reading behind the last one. */
+/** Returns the cells of the keyspaces with these ids, and stops reading after the last one. */
 export async function* pagesIn(
   ids: ReadonlySet<number>,
   pages: AsyncIterable<CellPage>,
@@ -36,8 +36,9 @@ export async function* pagesIn(
 }
 
 /**
- * Returns the records of the transactions that write a keyspace. A lock there without such a record
- * keeps its old value. An earlier version of a record does no harm: it names another transaction.
+ * Returns the records of the transactions that write keyspace `id`. A locked key without such a
+ * record keeps its old value. An older version of a record is harmless: it names another
+ * transaction.
  */
 export async function* recordsFor(
   id: number,
@@ -54,7 +55,7 @@ export async function* recordsFor(
   }
 }
 
-/** Copies some cells into one page; into none if no cell is wanted. */
+/** Copies the wanted cells into one page. Returns no page if no cell is wanted. */
 function selected(
   cells: Buffer,
   isWanted: (at: number) => boolean,
@@ -67,7 +68,7 @@ function selected(
   return kept.bytes > 0 ? [kept.take()] : []
 }
 
-/** Returns the cells of one keyspace, with the records of all. */
+/** Returns a source with the cells of one keyspace, and the transaction records of all. */
 export function keyspaceCells(source: CellSource, id: number): CellSource {
   const { partitionBits } = source
   const first = keyspaceNumber(id) << partitionBits
@@ -83,7 +84,7 @@ export function keyspaceCells(source: CellSource, id: number): CellSource {
   }
 }
 
-/** Returns the share of a source's partitions that lie below this one, from 0 to 1. */
+/** Returns the fraction of the source's partitions that lie below `partition`, from 0 to 1. */
 export function shareBelow(
   { partitionBits, keyspaces = [], only }: CellSource & Pick<Moment, 'only'>,
   partition: number,

@@ -16,15 +16,16 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellSource } from './cell-source'
 
-/** The transaction that a record has committed, and its writes by their keys as latin1. */
+/** The id of a committed transaction, and its writes by key (as latin1 text). */
 interface Outcome {
   readonly transaction: string
   readonly writes: ReadonlyMap<string, StoredValue | null>
 }
 
 /**
- * Gives locked keys the values that they would get after a power cut, when a waiting node ends
- * their transactions (`KeyLocks` in the server):
+ * Resolves the keys that transactions had locked at the moment of a backup. Each key gets the value
+ * that crash recovery (`KeyLocks` in the server) would give it. A lock names a transaction record,
+ * which says whether the transaction committed:
  *
  * | the key's newest cell | the lock's record | the key gets |
  * | --- | --- | --- |
@@ -33,13 +34,13 @@ interface Outcome {
  * | is locked | has another transaction, or is missing | its old value |
  * | is a plain write above a lock | anything | that write, so it needs no resolving |
  *
- * The third row is right for a record that was used again, too. A committed transaction keeps its
- * record and its writes until a quorum has unlocked each of its keys. So a lock that a quorum's
- * newest cell still shows at the same moment is that of a transaction that did not take place.
- * The fourth is `HeldLock.isOverwritten`: the write is ordered after the transaction.
+ * Row 3 also holds if the record was reused. A committed transaction keeps its record until a
+ * quorum has unlocked each of its keys. So if the record has moved on while a quorum's newest cell
+ * is still locked, that transaction did not commit. Row 4 is `HeldLock.isOverwritten`: the write is
+ * ordered after the transaction.
  *
- * The records are read when the first lock is met, and stay in memory. A node has at most 1,024,
- * and empties those above 4 KiB after use.
+ * The records are read at the first lock, and stay in memory. A node has at most 1,024 of them, and
+ * empties those above 4 KiB after use.
  */
 export class LockResolver {
   private records: Map<string, Buffer> | undefined
@@ -63,7 +64,7 @@ export class LockResolver {
     this.records = records
   }
 
-  /** Returns the cell that unlocking a locked one would write. It may be a tombstone. */
+  /** Returns the cell that unlocking this cell would write. The result may be a tombstone. */
   resolve(cells: Buffer, at: number): Buffer {
     const key = cellKey(cells, at)
     const { lock, ...state } = serialStateOf(cells, at)
@@ -74,7 +75,7 @@ export class LockResolver {
     const value = written === undefined ? old : written
     const stampAt = at + CELL_STAMP_AT
     const change = written !== undefined && {
-      // Recovery would give the change a new stamp. That of the lock is above the old version, too.
+      // Recovery would use a new stamp. The lock's stamp will do: it is also above the old value's.
       changed: stampText(cells, stampAt),
       owner: ownerAfter(key, { ...state, value: old ?? undefined }, written),
       precedence: undefined,

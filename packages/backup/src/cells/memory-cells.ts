@@ -8,7 +8,6 @@ import {
 } from './cell-pages'
 import type { CellPage, CellSource, CellsOptions } from './cell-source'
 
-/** Cells in memory. */
 export class MemoryCells implements CellSource {
   private constructor(
     private readonly sorted: readonly PlacedCell[],
@@ -16,7 +15,7 @@ export class MemoryCells implements CellSource {
     private readonly pageBytes: number,
   ) {}
 
-  /** @param cells In any order. The newest one of each key counts. They are not copied. */
+  /** @param cells In any order; kept by reference. Only the newest cell of each key is used. */
   static of(cells: readonly Buffer[], partitionBits: number, pageBytes = PAGE_BYTES): MemoryCells {
     const sorted = cells
       .map((cell) => ({ cells: cell, at: 0, partition: partitionOfCell(cell, 0, partitionBits) }))

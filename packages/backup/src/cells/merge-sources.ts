@@ -6,8 +6,8 @@ import type { Scratch } from './scratch'
 import { SpilledCells } from './spilled-cells'
 
 /**
- * A merge reads this many sources at a time, and has a page of each in memory. Two levels then
- * suffice for the 1,440 points of a day.
+ * A merge reads this many sources at a time, and has a page of each in memory. Two levels of
+ * merging then suffice for a day of backups at one per minute (1,440).
  */
 export const MERGE_WIDTH_MAX = 40
 
@@ -15,8 +15,8 @@ export const MERGE_WIDTH_MAX = 40
  * Returns the newest cell of each key in any of the sources, tombstones included. Stamps decide, as
  * between replicas, so the order of the sources does not change the result.
  *
- * If the sources are too many, the first read merges groups of them into scratch files. The first
- * source is never copied, so pass a chain's full point there.
+ * If there are too many sources, the first read merges groups of them into scratch files. The first
+ * source is never copied, so pass the full backup first, and then its increments.
  *
  * @param sources At least one, and all with the same `partitionBits`.
  */
@@ -79,7 +79,7 @@ async function* mergePages(cursors: readonly CellCursor[]): AsyncGenerator<CellP
         if (page.bytes >= PAGE_BYTES) yield page.take()
       }
       if (cursor.nextCell() || (await cursor.nextPage())) {
-        // The full point has most cells, so it usually stays in front.
+        // The full backup has most of the cells, so its cursor usually stays in front.
         if (heap.size === 0 || isBefore(cursor, heap.peek()!)) continue
         heap.push(cursor)
       }

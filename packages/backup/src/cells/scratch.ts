@@ -2,8 +2,8 @@ import type { Disk, DiskFile, Random } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 
 /**
- * Temporary files for what does not fit into memory. They have users' data without encryption, so
- * each loses its name as soon as it is open, and not even a killed process leaves one behind.
+ * Temporary files for data that does not fit into memory. They hold unencrypted user data, so each
+ * is unlinked as soon as it is open, and not even a killed process leaves one behind.
  */
 export class Scratch {
   private readonly files = new Set<ScratchFile>()
@@ -35,7 +35,6 @@ export class Scratch {
   }
 }
 
-/** The place of some bytes in a `ScratchFile`. */
 export interface Extent {
   readonly offset: number
   readonly bytes: number

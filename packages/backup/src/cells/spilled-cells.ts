@@ -5,7 +5,7 @@ import type { Extent, Scratch, ScratchFile } from './scratch'
 
 interface SpilledPage extends Extent, Omit<CellPage, 'cells'> {}
 
-/** A copy of a source in a scratch file. It keeps about 100 bytes in memory for each page. */
+/** A copy of a `CellSource` in a scratch file. Each page still takes about 100 bytes of memory. */
 export class SpilledCells implements CellSource {
   private constructor(
     readonly partitionBits: number,

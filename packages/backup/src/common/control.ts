@@ -4,7 +4,7 @@ import type { ControlMethod, SerialAnswer, SerialCommand } from '@cassiopeia/pro
 
 /** The parts of a client that are not in the SDK's public types. */
 export interface Control {
-  /** Makes a control call to any node, and repeats it as the SDK does with its own. */
+  /** Makes a control call to any node, with the SDK's usual retries. */
   call<Result>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<Result>
   /**
    * Makes a control call that is not repeated once a node may have begun it.
@@ -19,15 +19,15 @@ export interface Control {
   /** Runs an atomic operation on a key. `options` may have a `consistency`, as those of `set`. */
   serial(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   /**
-   * Returns a client with all methods for a keyspace, on the same connections.
-   * @param id If given, its calls fail with CASSIO_NO_KEYSPACE once the name has another id.
+   * Returns a full client for the keyspace `name`, on the same connections.
+   * @param id If given, calls fail with CASSIO_NO_KEYSPACE once the name belongs to another id.
    */
   clientIn(name: string, id?: number): CassioClient
   /** Fires when the client is disconnected. */
   readonly ending: AbortSignal
-  /** The size of a value that all connected nodes accept. */
+  /** The largest value that all connected nodes accept. */
   readonly valueBytesMax: number
-  /** The keys of files. Once `signal` has fired, failed calls are not repeated. */
+  /** Low-level access to the keys that store files. After `signal` fires, calls are not retried. */
   fileStore(signal?: AbortSignal): FileStore
 }
 

@@ -1,9 +1,9 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import type { Extent, Scratch, ScratchFile } from '../cells/scratch'
 
-/** A block ends with the element that reaches this size. A lookup reads one block. */
+/** A block is closed as soon as it reaches this size. A lookup reads one block. */
 const BLOCK_BYTES = 32 * 1024
-/** This much of a collection stays in memory, and as much of the blocks that were read last. */
+/** Bounds both the blocks that stay in memory and the cache of recently read blocks. */
 const MEMORY_BYTES = 16 * 1024 * 1024
 /** An element begins with the length of its name and that of its value. */
 const LENGTHS_BYTES = 6
@@ -13,7 +13,7 @@ export interface Element {
   readonly value: Buffer
 }
 
-/** The names from `lower` to below `upper`. */
+/** The names from `lower` (inclusive) to `upper` (exclusive). */
 export interface NameRange {
   readonly lower: Buffer
   readonly upper: Buffer
@@ -26,9 +26,9 @@ interface Block {
 }
 
 /**
- * The elements of one large collection, sorted by name. Lists, sorted sets and streams are trees
- * whose nodes are read by name, so one pass over the cells cannot decode them. What exceeds the
- * memory goes to a scratch file, and only the first name of each block stays.
+ * The elements of one large collection, sorted by name, for random access. Lists, sorted sets and
+ * streams are trees whose nodes are read by name, so one pass over the cells cannot decode them.
+ * Blocks beyond the memory limit go to a scratch file; only their first names stay in memory.
  */
 export class Elements {
   private readonly blocks: Block[] = []
@@ -50,7 +50,7 @@ export class Elements {
   }
 
   /**
-   * Adds an element above all earlier ones.
+   * Adds an element, whose name must sort after all earlier ones.
    * @returns whether `flush` is due.
    */
   add(element: Element): boolean {

@@ -17,31 +17,31 @@ const CLOCKS_APART_MS_MAX = 3_600_000
 const POLL_MS = 200
 /** The nodes agree on their new stamp time within seconds. */
 const POLLS_MAX = 150
-/** A key that is created and deleted in between is tried this often. */
+/** How many times a write is tried while another client keeps creating and deleting the key. */
 const ATTEMPTS_MAX = 16
 
-/** A saved fence, and the stamp that its key had. */
 export interface SavedFence {
   readonly fence: bigint
   readonly stamp: string
 }
 
 /**
- * Writes saved keys with their fences. Afterwards:
+ * Restores or imports keys with their fences. A key's fence is the highest fencing token that has
+ * written it; the key refuses lower tokens. After a write:
  *
  * 1. The key refuses every token that it refused when it was saved, or before this write.
- * 2. Locks and leases of the cluster give out tokens above the saved one, whatever its clocks show.
+ * 2. The cluster's locks and leases issue tokens above the saved fence, whatever its clocks show.
  *
- * A token begins with the time at which it was given out. A fence that lies far ahead of its key's
- * stamp is therefore a number of the user's own, and does not move the cluster's stamps.
+ * A token begins with the time at which it was issued, so 2 may move the cluster's stamps ahead. A
+ * fence far ahead of its key's stamp must be the user's own number, and does not move them.
  *
  * Every method may be repeated after an error.
  */
 export class FenceWriter {
-  /** All stamps that the cluster gives from now on are later. */
+  /** The cluster is known to issue only stamps later than this. */
   private passedMs = 0
   private passing: Promise<void> | undefined
-  /** The nodes have an earlier release, which cannot report or move its stamps. */
+  /** The nodes run an earlier release, which cannot report or advance the time of its stamps. */
   private isEarlier = false
 
   constructor(
@@ -50,10 +50,10 @@ export class FenceWriter {
   ) {}
 
   /**
-   * Resolves when the cluster's stamps are later than `ms`. If they are more than seconds behind,
-   * they are moved ahead.
-   * @throws CassioError CASSIO_FORBIDDEN if that is needed and the user is not root;
-   *   CASSIO_REFUSED if they would have to move by more than the nodes allow.
+   * Resolves when the cluster's stamps are later than `ms`. If they are more than a few seconds
+   * behind, they are moved ahead.
+   * @throws CassioError CASSIO_FORBIDDEN if that is needed and the user is not root; CASSIO_REFUSED
+   * if they would have to move by more than the nodes allow.
    */
   async passTime(ms: number): Promise<void> {
     while (ms >= this.passedMs && !this.isEarlier) {
@@ -74,7 +74,8 @@ export class FenceWriter {
     const { client } = this
     const tokenMs = timeOfToken(saved)
     if (options.timestamp !== undefined) {
-      // An atomic write cannot keep a stamp. The fence comes second, or the value would discard it.
+      // An atomic write cannot set a stamp, and a plain one drops the fence: so raise it
+      // afterwards.
       this.checkMayRaise()
       await this.passTime(tokenMs)
       const receipt = await client.set(key, value, options)
@@ -107,7 +108,7 @@ export class FenceWriter {
     await controlOf(this.client).call('serial', params, { timeoutMs, signal })
   }
 
-  /** Returns a saved fence as commands have it, once the cluster's stamps have passed it. */
+  /** Returns the fence as a hexadecimal token, once the cluster's stamps have passed it. */
   async tokenOf(saved: SavedFence): Promise<Moment> {
     await this.passTime(timeOfToken(saved))
     return saved.fence.toString(16).padStart(16, '0')
@@ -120,7 +121,7 @@ export class FenceWriter {
     throw new CassioError('CASSIO_REFUSED', message, { advice })
   }
 
-  /** A write with a condition keeps the key's higher fence. A plain one would discard it. */
+  /** Writes a key whose fence is higher than ours. Only a conditional write keeps that fence. */
   private async setBelowFence(key: string | Buffer, value: unknown, options: WriteOptions) {
     if (options.ifAbsent === true) return this.client.set(key, value, options)
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
@@ -153,7 +154,7 @@ export class FenceWriter {
   }
 }
 
-/** Returns when a fence was given out; 0 if it is no token of a lock or lease. */
+/** Returns when a fence was issued; 0 if it is not a token of a lock or lease. */
 function timeOfToken({ fence, stamp }: SavedFence): number {
   const ms = Number(fence >> 16n)
   return ms <= stampMs(parseStamp(stamp), 0) + CLOCKS_APART_MS_MAX ? ms : 0

@@ -3,28 +3,28 @@ import { COLOCATED_KEY_PREFIX, compareKeyOf, keyBeginsWith } from '@cassiopeia/p
 import { CellCursor } from '../cells/cell-pages'
 import type { CellSource } from '../cells/cell-source'
 
-/** After this many pages without the wanted partition, reading begins anew there. */
+/** After skipping this many pages, the source is reopened at the wanted partition instead. */
 const SKIPPED_PAGES_MAX = 64
 
-/** Some cells of a page, one after the other. */
+/** Each buffer holds consecutive cells of one page. */
 export type CellRuns = AsyncIterable<Buffer>
 
 /**
- * Finds the cells of generations in one pass over a source. The cells of all other generations are
- * passed over: those of deleted, expired and staged collections.
+ * Finds the elements of large collections in one pass over a source. A collection's elements share
+ * a key prefix, its *generation*. Deleted, expired and staged generations are skipped.
  */
 export class GenerationCursor {
   private cursor: CellCursor | undefined
   private hasCell = false
   private last: { readonly partition: number; readonly prefix: Buffer } | undefined
 
-  /** @param isSelective Whether the source returns few cells cheaply, as a cut does. */
+  /** @param isSelective Whether the source can cheaply read a single prefix, as live nodes can. */
   constructor(
     private readonly source: CellSource,
     private readonly isSelective: boolean,
   ) {}
 
-  /** Unless the source is selective, prefixes should ascend: each other one reads it anew. */
+  /** Unless the source is selective, call this in ascending order: a step back reopens it. */
   async *cellsOf(prefix: Buffer): CellRuns {
     const partition = partitionOfKey(prefix, this.source.partitionBits)
     const { last } = this

@@ -28,7 +28,7 @@ export async function visitLiveCells(
   }
 }
 
-/** Whether a cell's key has this prefix, after the 18 bytes of its keyspace if it has them. */
+/** Whether a cell's key has this prefix, ignoring the key's keyspace prefix if it has one. */
 export function hasPrefix(cells: Buffer, at: number, prefix: Buffer): boolean {
   if (cells[at + CELL_HEADER_BYTES] !== RESERVED_BYTE) return keyBeginsWith(cells, at, prefix)
   return prefix.equals(withoutKeyspace(cellKey(cells, at)).subarray(0, prefix.length))

@@ -3,7 +3,7 @@ import { CassioError, cellKey, cellSize, compareKeyOf } from '@cassiopeia/protoc
 import { partitionOfCell } from '../cells/cell-pages'
 import type { CellPage } from '../cells/cell-source'
 
-/** A place among sorted cells: the pass of `readContents`, and the key that was read last in it. */
+/** Where `readContents` resumes: the pass, and the last key that was read in that pass. */
 export interface Position {
   readonly pass: 1 | 2
   readonly key: Buffer
@@ -26,7 +26,7 @@ export function lastKeyOf({ cells }: CellPage): Buffer {
   return cellKey(cells, last)
 }
 
-/** Returns the offset of a page's first cell behind `key`, or its length if it has none. */
+/** Returns the offset of the page's first cell after `key`; the page's length if there is none. */
 export function offsetAfter(page: CellPage, key: Buffer | undefined, bits: number): number {
   if (key === undefined) return 0
   const { cells } = page

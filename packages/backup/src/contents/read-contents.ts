@@ -33,23 +33,23 @@ import { CellKey, collectionPart } from './saved-key'
 import { addSessions, LEASE_RECORDS, type Sessions } from './sessions'
 
 /**
- * Turns cells into what users have stored, in two passes.
+ * Turns raw cells into what users have stored: keys, large collections and files. Two passes:
  *
  * 1. All cells are read, and their locks are resolved. Plain keys are returned immediately. A cell
- *    whose meaning depends on cells in other partitions is **deferred**: it becomes the value of a
- *    cell whose key sorts it next to those, and goes to a `CellSorter`.
+ *    that can only be interpreted with cells in other partitions is **deferred**: it is wrapped in
+ *    a cell whose key sorts it next to the related cells, and goes to a `CellSorter`.
  * 2. The deferred cells are read in that order.
  *
  * | cell | pass 1 | pass 2 |
  * | --- | --- | --- |
- * | a header | deferred by its generation | one more pass over the source finds all elements |
- * | a key whose stored owner is a lease | left out | |
- * | another key with a fence | deferred by its key | left out if its session lists it |
- * | a lease's record | its sessions are kept | |
- * | a file's record, lists and copy | deferred by their upload | left out without a record |
- * | any other key of the cluster itself | left out | |
+ * | a collection's header | deferred by its elements' prefix | another scan finds the elements |
+ * | a key that is marked as owned by a lease | left out | |
+ * | another key with a fence | deferred by its key | left out if a lease lists it |
+ * | a lease's record | its lists of keys are remembered | |
+ * | a file's record, hash lists and bucket copy | deferred by upload | left out if no record |
+ * | any other internal key | left out | |
  *
- * A resumed run does pass 1 from the beginning, for the deferred cells, and returns nothing twice.
+ * A resumed run repeats pass 1 to collect the deferred cells, but returns nothing twice.
  *
  * @see docs/internals/backups.md
  * @throws CassioError CASSIO_CORRUPT for a damaged value; CASSIO_STORAGE; the source's errors.
@@ -68,7 +68,7 @@ class ContentsReader {
   private readonly after: Position | undefined
   private readonly deferred: CellSorter
   private readonly sessions: Sessions = new Map()
-  /** The size of all cells, and of the collections among them. They give the passes' shares. */
+  /** The size of all cells read, and of the collection elements among them, for the progress. */
   private bytes = 0
   private elementBytes = 0
   private share = 0
@@ -111,7 +111,7 @@ class ContentsReader {
     }
   }
 
-  /** Large collections are passed over in pass 1, so their share is left for pass 2. */
+  /** The progress in pass 1. Large collections are skipped, so their share is left for pass 2. */
   private shareAt({ lastPartition }: CellPage): number {
     const share = shareBelow(this.source, lastPartition)
     this.share = Math.max(this.share, share * (1 - this.elementBytes / this.bytes))
@@ -194,7 +194,7 @@ class ContentsReader {
     }
   }
 
-  /** Whether a cell without a stored owner belongs to a lease: see `key-owner.ts`. */
+  /** Whether a key without a stored owner is listed by a lease, and so belongs to that lease. */
   private isListed(cell: Buffer): boolean {
     if (!isSerial(cell, 0)) return false
     const { leftOut } = this.options
@@ -206,7 +206,7 @@ class ContentsReader {
   }
 }
 
-/** Its user has deleted the key, so nothing of the user's is left out with it. */
+/** Whether this marks a deleted SQL row. It is no user data, so it is not counted as expired. */
 function isSqlMark(cells: Buffer, at: number): boolean {
   return isDeletedRow(cellKey(cells, at), liveValueOf(cells, at)!)
 }
@@ -215,7 +215,7 @@ function hasFence(cells: Buffer, at: number): boolean {
   return isSerial(cells, at) && serialStateOf(cells, at).fence !== NEVER
 }
 
-/** The hash keeps two keys apart whose headers name one generation, as after a loss of data. */
+/** The sort key. The hash separates headers that name the same elements, as after data loss. */
 function orderOfHeader(cells: Buffer, at: number): Buffer {
   const key = cellKey(cells, at)
   const hash = Buffer.from(keyHash(key, 0, key.length).toString(16))

@@ -26,15 +26,15 @@ export interface KeysOptions {
   /** Default: 0. */
   readonly keyspaceId?: number | undefined
   readonly prefix?: Buffer | undefined
-  /** Continues behind this key. */
+  /** Continues after this key. */
   readonly afterKey?: Buffer | undefined
 }
 
 /**
- * Returns the keys that a scan would return, in the same order, and with the keys of leases. It
- * needs one pass, but asks the source for each large collection separately. That is cheap for a
- * cut, whose nodes select the cells; for a saved point use `readContents`. Only a collection above
- * 16 MiB needs a scratch file. The leases are read when the first inherited fence is met.
+ * Returns the keys that a scan would return, in the same order, including the keys of leases. It
+ * makes one pass, but asks the source for each large collection separately. That is cheap for live
+ * nodes, which filter the cells; for a saved backup use `readContents`. Only a collection above 16
+ * MiB needs a scratch file. The lease records are read only if `hasInheritedFence` finds a key.
  *
  * @throws CassioError as `readContents`.
  */
@@ -64,7 +64,7 @@ export async function* readKeys(
       fromPartition,
       withoutHidden: true,
     })) {
-      /** Runs of plain keys, and the cells with headers or inherited fences between them. */
+      /** Runs of plain keys, separated by single cells: collection headers or inherited fences. */
       const found: (SavedKey[] | Buffer)[] = []
       const cells = page.cells.subarray(offsetAfter(page, afterKey, partitionBits))
       await visitLiveCells(cells, locks, (cell, at) => {
@@ -83,7 +83,8 @@ export async function* readKeys(
         }
         const isInherited = hasInheritedFence(each, 0)
         if (isInherited) sessions ??= await readSessions(source, keyspaceId, locks)
-        // The key of a session keeps its fence, so that it still ends with that session.
+        // Only a fence left by a former value is lowered. A lease's own key must end with its
+        // lease.
         const avoided = isInherited ? sessions : undefined
         const place = placeOf(cellKey(each, 0))
         if (isHeaderCell(each, 0)) {

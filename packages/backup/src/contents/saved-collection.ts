@@ -17,20 +17,20 @@ import { PAGE_BYTES, PAGE_ITEMS } from '../copy/collection-pages'
 import { type Element, Elements, type NameRange } from './elements'
 import type { GenerationCursor } from './generations'
 
-/** The cells are intact, but the cluster had lost some of a collection's. */
+/** The backup is intact, but the cluster had already lost some cells of this collection. */
 export class DamagedCollection extends CassioError {}
 
 /**
- * Reads a large collection from its header and its cells, by the code with which nodes read it.
- * The changes that the header lists replace the cells of their elements, which may not have been
- * written yet. The cells are read when they are first needed.
+ * Reads a large collection from its header and its element cells, with the same code as the nodes.
+ * The header lists recent changes whose cells may not have been written yet; these override the
+ * cells. The cells are read when they are first needed.
  */
 export class SavedCollection {
   private readonly header: Header
   private readonly elements: Elements
   private loaded: Promise<void> | undefined
 
-  /** @param key With the 18 bytes of its keyspace. */
+  /** @param key With its 18-byte keyspace prefix. */
   constructor(
     private readonly key: Buffer,
     private readonly headerBytes: Buffer,
@@ -52,7 +52,8 @@ export class SavedCollection {
   async whole(): Promise<StoredValue | undefined> {
     if (this.bytes + this.count > DATA_TYPE_BYTES_MAX) return undefined
     await this.load()
-    // A header does not count a stream's groups, so they need a bound. Forms count bytes roughly.
+    // The header does not count a stream's groups, so the page still needs a size limit. The limit
+    // is doubled, because the code that builds a page only estimates its size.
     const { value, next } = this.page(undefined, Number.POSITIVE_INFINITY, 2 * DATA_TYPE_BYTES_MAX)
     if (next !== undefined) return undefined
     if (value === undefined) throw this.damaged('it has no elements')
@@ -65,7 +66,7 @@ export class SavedCollection {
     let isEmpty = true
     do {
       let page = this.page(cursor, PAGE_ITEMS, PAGE_BYTES)
-      // A huge last item may make a page larger than a node takes.
+      // A huge last item may make a page larger than a node accepts.
       for (let count = PAGE_ITEMS >>> 1; count > 0; count >>>= 1) {
         if ((page.value?.length ?? 0) <= DATA_TYPE_BYTES_MAX) break
         page = this.page(cursor, count, PAGE_BYTES)
@@ -89,7 +90,7 @@ export class SavedCollection {
   private async mergeChanges(): Promise<void> {
     const { elements } = this
     const prefix = generationPrefix(this.key, this.headerBytes)
-    // The lowest name is last.
+    // Sorted in descending order, so that `pop` returns the lowest name.
     const listed = this.decoding(() => this.header.changes.all())
       .map(({ name, value }) => ({ name: Buffer.from(name, 'latin1'), value }))
       .sort((a, b) => b.name.compare(a.name))
@@ -106,7 +107,7 @@ export class SavedCollection {
         if (isListed || isTombstone(cells, at)) continue
         if (add(name, cellValue(cells, at))) await elements.flush()
       }
-      // Elements that wait for their block would keep their whole page in memory.
+      // Flush now: pending elements would keep their whole page in memory.
       await elements.flush()
     }
     for (const { name, value } of listed.reverse()) if (add(name, value)) await elements.flush()

@@ -3,12 +3,12 @@ import { cellKey, cellValue, colocatedKey, FILE_KEY_PREFIX } from '@cassiopeia/p
 import type { SavedFile } from './contents'
 
 /**
- * Joins the records of files with the other cells of their uploads. Cells of uploads that are
- * unfinished, or whose file was deleted, find no record.
+ * Joins each file's record with the other cells of its upload. The cells of an unfinished upload,
+ * or of a deleted file, have no record and are dropped.
  * @see docs/internals/formats/files.md
  */
 
-/** A key has its letter here, and then a file's hash or an upload. */
+/** The offset of the letter that gives a key's kind. A file's hash or an upload id follows. */
 const LETTER_AT = FILE_KEY_PREFIX.length
 const UPLOAD_END = LETTER_AT + 1 + ID_BYTES
 const RECORD = 'f'.charCodeAt(0)
@@ -32,7 +32,7 @@ export function orderOfFileCell(cells: Buffer, at: number): Buffer | undefined {
   return isNeeded && key.length >= UPLOAD_END ? orderIn(uploadIn(key), rest) : undefined
 }
 
-/** Gets cells in the order of `orderOfFileCell`. */
+/** Assembles files from cells, which must be added in the order of `orderOfFileCell`. */
 export class UploadJoin {
   private upload: Buffer | undefined
   private lists: Buffer[] = []
@@ -61,7 +61,7 @@ function uploadIn(key: Buffer): Buffer {
   return key.subarray(LETTER_AT + 1, UPLOAD_END)
 }
 
-/** A colocated key, so that all cells of an upload are sorted into one partition. */
+/** Builds a key that names its partition, so that all cells of an upload sort together. */
 function orderIn(upload: Buffer, ...rest: Buffer[]): Buffer {
   return colocatedKey(upload.readUInt32BE(ID_BYTES - 4), Buffer.concat([upload, ...rest]))
 }

@@ -24,14 +24,15 @@ import type { Sessions } from './sessions'
 const KINDS = Object.keys(ValueKind) as StoredKind[]
 
 /**
- * A value may have inherited a session's fence. Written with that fence, it would belong to the
- * session, and end with it. The odd number below it is no session's, and refuses all earlier ones.
+ * A key may still carry the fence of a lease that wrote an earlier value. Restored with that fence,
+ * the key would belong to the lease, and end with it. So the fence is lowered by one: that odd
+ * number belongs to no lease, and still refuses all earlier ones.
  */
 function fenceToWrite(fence: string, sessions: Sessions | undefined): bigint {
   return BigInt(`0x${fence}`) - (sessions?.has(fence) ? 1n : 0n)
 }
 
-/** A cell that is not locked, and has a value. */
+/** The `KeyFacts` of a cell that has a value and is not locked. */
 class CellFacts implements KeyFacts {
   readonly key: Buffer
   readonly keyspaceId: number
@@ -53,13 +54,13 @@ class CellFacts implements KeyFacts {
 
   get stamp(): string {
     const [cells, at] = [this.#cells, this.#at]
-    // A SERIAL record begins with the stamp of the last change.
+    // A cell written by an atomic operation has the stamp of its last change in its record.
     const recordAt = at + cellSize(cells, at) - cellRecordBytes(cells, at)
     return formatStamp(cells, isSerial(cells, at) ? recordAt : at + CELL_STAMP_AT)
   }
 }
 
-/** The key of a cell whose value is no header. */
+/** The key and value of a cell that is not the header of a large collection. */
 export class CellKey extends CellFacts implements SavedKey {
   readonly value: StoredValue
 
@@ -69,7 +70,7 @@ export class CellKey extends CellFacts implements SavedKey {
   }
 }
 
-/** Returns the part of a cell with a header, and frees its scratch file afterwards. */
+/** Yields the large collection whose header is `cell`, and frees its scratch file afterwards. */
 export async function* collectionPart(
   cell: Buffer,
   place: Pick<CollectionPart, 'position' | 'share'>,

@@ -11,12 +11,11 @@ import type { CellSource } from '../cells/cell-source'
 import type { LockResolver } from '../cells/lock-resolver'
 import { hasPrefix, visitLiveCells } from './live-cells'
 
-/** The keys that each session of a lease lists, as latin1, by its fence in hexadecimal. */
+/** Maps the fence (in hex) of each session of a lease to the keys that it lists (as latin1). */
 export type Sessions = Map<string, Set<string>>
 
 export const LEASE_RECORDS: Buffer = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
 
-/** Adds the sessions in a lease's record. */
 export function addSessions(sessions: Sessions, record: Buffer): void {
   try {
     for (const session of decodeLeaseRecord(record)) {
@@ -26,7 +25,7 @@ export function addSessions(sessions: Sessions, record: Buffer): void {
       sessions.set(session.fence, keys)
     }
   } catch (error) {
-    // No keeper can end such a lease either, so its keys stay. That must not stop a restore.
+    // The nodes cannot end a lease with a corrupt record either, so its keys are restored.
     if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
   }
 }

@@ -12,10 +12,10 @@ import {
 const ID_BYTES = 16
 
 /**
- * Sums up the items of a collection, so that two can be compared in constant memory. The sum
- * depends neither on where pages end, nor on the order of items, unless it is a list. Pure.
+ * A checksum of a collection's items, so that two collections can be compared in constant memory.
+ * It does not depend on where pages end, nor on the order of the items, except for a list. Pure.
  *
- * A stream's sum covers its last id, groups, consumers and pending entries, but not their times.
+ * For a stream it also covers the last id, groups, consumers and pending entries, without times.
  */
 export class CollectionDigest {
   private type = 0
@@ -25,7 +25,7 @@ export class CollectionDigest {
   /** A stream's last id, and its groups and consumers. Each may come again in a later page. */
   private readonly facts = new Set<string>()
 
-  /** @throws RangeError if the page is no collection. */
+  /** @throws RangeError if the page is not a collection. */
   add(page: Buffer): this {
     const items = new StoredItems(DataType.list, page)
     const { type } = items
@@ -34,7 +34,7 @@ export class CollectionDigest {
     const end = items.count - groupsIn(items)
     for (let i = type === DataType.stream ? 1 : 0; i < end; i += step) {
       const hash = keyHash(page, items.startOf(i), items.startOf(i + step))
-      // The length of the name tells the field 'ab' with 'c' from 'a' with 'bc'.
+      // Mixing in the name's length distinguishes the field 'ab' = 'c' from 'a' = 'bc'.
       this.mixIn(hash, type === DataType.list ? this.count : items.sizeOf(i, i + 1))
       this.count += 1
     }

@@ -11,9 +11,9 @@ import { CollectionDigest } from './collection-digest'
 
 /** A page has at most this many items, so that a node adds it in some tens of milliseconds. */
 export const PAGE_ITEMS = 2_000
-/** A page ends with the item that reaches this size. */
+/** A page is closed as soon as it reaches this size. */
 export const PAGE_BYTES: number = 1024 * 1024
-/** Pages expire by themselves, so a run does not wait long to discard them. */
+/** The timeout for discarding staged pages. It is short, as they expire by themselves. */
 const DISCARD_MS = 2_000
 
 export interface TransferRequest {
@@ -38,7 +38,7 @@ export interface KeyReader {
   itemPages(key: string | Buffer, options: TransferPages): AsyncIterable<ItemsPage>
 }
 
-/** Splits items into groups for pages. An item that would make its group too large begins one. */
+/** Splits items into page-sized groups. An item that would overfill a group starts the next. */
 export function* groupsOf<Item>(
   items: readonly Item[],
   bytesOf: (item: Item) => number,
@@ -72,8 +72,8 @@ export function readEntry(
 }
 
 /**
- * Reads the pages of a collection. After an error that may pass, it continues where it was.
- * @throws CassioError CASSIO_INVALID if the value is no collection.
+ * Reads the pages of a collection. After a transient error, it continues where it was.
+ * @throws CassioError CASSIO_INVALID if the value is not a collection.
  */
 export async function* readPages(
   client: KeyReader,
@@ -100,8 +100,8 @@ export async function* readPages(
 }
 
 /**
- * Reads a key's collection for a comparison. Any other value has the digest of no pages.
- * @returns undefined if the key has no value, or loses it meanwhile.
+ * Computes the digest of a key's collection. Any other kind of value gets an empty digest.
+ * @returns undefined if the key has no value, or is deleted meanwhile.
  */
 export async function digestOfKey(
   client: KeyReader,
@@ -123,7 +123,7 @@ export async function digestOfKey(
   return last?.collection && { digest, expiresAtMs: last.expiresAtMs }
 }
 
-/** Writes a collection page by page, and repeats each step as long as its errors may pass. */
+/** Writes a collection page by page, and retries each step after transient errors. */
 export class StagedWrite {
   private readonly options: Pick<TransferRequest, 'timeoutMs' | 'signal'>
   private isOver = false

@@ -7,7 +7,7 @@ import { KeyMap } from '@cassiopeia/protocol'
  * both sides. Measured with `npm run bench:transfer`.
  */
 const CALLS_MAX = 2_048
-/** Keys and values of the concurrent calls. One larger value is always allowed. */
+/** Bounds the keys and values of the concurrent calls. One larger value is always allowed. */
 const BYTES_MAX = 8 * 1024 * 1024
 
 interface Call {
@@ -33,7 +33,7 @@ export class InFlightCalls {
     private readonly callsMax: number = CALLS_MAX,
   ) {}
 
-  /** All entries up to this number are done. */
+  /** All calls with a `number` up to this one are done. */
   get doneUpTo(): number {
     for (const { number } of this.calls.values()) return number - 1
     return this.lastNumber
@@ -59,7 +59,7 @@ export class InFlightCalls {
     }
   }
 
-  /** @param number Increases with each entry. */
+  /** @param id The key's `keyId`. @param number Must increase from call to call. */
   start(id: string, number: number, bytes: number, call: () => Promise<unknown>): void {
     this.calls.set(id, { number, bytes })
     this.bytes += bytes
@@ -112,9 +112,9 @@ export class InFlightCalls {
   }
 }
 
-/** The same text for the same key, whether it is given as text or bytes. */
+/** Returns the same string for the same key, whether it is given as text or as bytes. */
 export function keyId(key: string | Buffer): string {
   if (typeof key === 'string') return key
-  // No valid text contains a single surrogate.
+  // Valid text never contains a lone surrogate, so this cannot collide with a text key.
   return isUtf8(key) ? key.toString('utf8') : `\ud800${key.toString('latin1')}`
 }

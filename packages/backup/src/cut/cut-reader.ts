@@ -10,7 +10,7 @@ import { type MergedPage, mergeRuns, PageCollector } from './merge-runs'
 import type { PinnedNodes } from './pinned-nodes'
 import { ReplicaCursor } from './replica-cursor'
 
-/** The memory for the nodes' pages of one iteration. Each node has two pages in it. */
+/** The memory budget of one `read`, shared by all nodes. Each node needs two pages of it. */
 const READ_BYTES = 32 * 1024 * 1024
 const PAGE_BYTES_MAX = 1024 * 1024
 const PAGE_BYTES_MIN = 32 * 1024
@@ -22,7 +22,7 @@ export interface CutReaderParts {
   readonly pause: (earlierFailures: number) => Promise<void>
 }
 
-/** The partitions from `from` to below `to`; in the first, only the keys above `afterKey`. */
+/** The partitions [`from`, `to`). In the first partition, only the keys above `afterKey`. */
 export interface CutRange {
   readonly from: number
   readonly afterKey?: Buffer | undefined
@@ -39,9 +39,9 @@ class NodeFailure extends Error {
 }
 
 /**
- * Reads a cut. Each node sends the partitions for which it was chosen, in order, and the reader
- * merges them. If a node fails, the reader chooses again, and goes on after its last page. Any
- * choice is right, because each key is a register of its own.
+ * Reads a cut (a snapshot of all nodes' stores). Each node sends the partitions for which it was
+ * chosen, in order, and the reader merges them. If a node fails, the reader chooses other nodes,
+ * and continues after its last page. Switching is safe, because each key is read independently.
  */
 export class CutReader {
   constructor(private readonly parts: CutReaderParts) {}
@@ -113,7 +113,7 @@ export class CutReader {
       nodes.onAnswer(node)
       return page
     } catch (error) {
-      // Another node would give the same error if the error concerns the caller.
+      // An error that concerns the caller is not the node's fault: other nodes would give it too.
       const isOfNode = error instanceof CassioError && !isOfKind(error.code, 'access', 'aborted')
       throw isOfNode ? new NodeFailure(node, error) : error
     }

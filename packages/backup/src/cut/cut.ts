@@ -1,48 +1,45 @@
 import type { CellSource, Lineage, Moment, SavedKeyspace } from '../cells/cell-source'
 
 /**
- * The pinned stores of a cluster at one moment, read from a quorum of each partition's replicas.
- * The pins stay until `close`, or until the process ends.
+ * A snapshot of a cluster at one moment, read from a quorum of each partition's replicas. Each node
+ * pins its store's state until `close`, or until this process ends.
  */
 export interface Cut extends CellSource, Moment {
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
   /** Whether the cut has only the cells that changed since `CutOptions.since`. */
   readonly isIncrement: boolean
-  /** Why the cut is a full one although `since` was given, as a sentence for the user. */
+  /** Why the cut has all cells although `since` was given, as a sentence for the user. */
   readonly fullBecause?: string | undefined
   /** All cells of the moment, also those that an increment leaves out. */
   readonly whole: CellSource
-  /** The `since` of the next increment. It is opaque, and is saved with the point. */
+  /** The `since` of the next increment. It is opaque, and is saved with the backup. */
   readonly next: Buffer
   /**
-   * The longest time for which one of the cut's nodes held its writes, with any stall of its
-   * process. Failed attempts, and nodes that ended their holds themselves, are not included.
+   * The longest time for which one of the cut's nodes paused its writes, including any stall of its
+   * process. Failed attempts, and nodes whose pause timed out, are not included.
    */
   readonly heldMs: number
   readonly lineage: Lineage
-  /** Whether most voters were away. They may have created keyspaces that the cut lacks. */
+  /** Whether most Raft voters were unreachable. The cut may then lack newly created keyspaces. */
   readonly lacksVoters?: boolean | undefined
-  /** Ends the pins. It may be called twice, and never rejects. */
+  /** Releases the pins. It may be called twice, and never rejects. */
   close(): Promise<void>
 }
 
 export interface CutOptions {
-  /** The `next` of the previous point, to get an increment. */
+  /** The `next` of the previous backup, to get an increment. */
   readonly since?: Buffer | undefined
-  /** The keyspaces that the previous point has. All cells of the others are read. */
+  /** The keyspaces that the previous backup has. Any other keyspace is read in full. */
   readonly continued?: readonly Pick<SavedKeyspace, 'id'>[] | undefined
   /** Reads only the keyspace with this name, and no users. */
   readonly only?: string | undefined
-  /**
-   * Leaves out the keyspaces that lack a quorum, except for the default one and `only`. `lacking`
-   * names them.
-   */
+  /** Leaves out keyspaces that lack a quorum (never the default or `only`). See `Cut.lacking`. */
   readonly mayLackKeyspaces?: boolean | undefined
   /**
-   * The address of the repository for whose next increment the cluster keeps its tombstones. An
-   * export needs none.
+   * Makes the cluster keep its tombstones until the next increment for the repository at this
+   * address. An export does not need that.
    */
   readonly keepsTombstonesFor?: string | undefined
-  /** Also ends the reading of the cut. */
+  /** Aborts both the taking and the reading of the cut. */
   readonly signal?: AbortSignal | undefined
 }

@@ -4,13 +4,14 @@ import type { CellPage } from '../cells/cell-source'
 import type { CellRun } from './replica-cursor'
 
 /**
- * Moves the newest cell of each key from the runs to `pages`, until one of them is empty. Its
- * node's next page may have keys that the others have not reached. Pure.
+ * Merges the replicas' cells into `pages`, keeping the newest cell of each key. Pure. It stops as
+ * soon as one run is empty, because that node's next page may have keys that sort before the
+ * remaining cells of the other runs.
  *
- * A plain write above a lock wins as any newer cell does. It does so in a cluster too, where it is
- * ordered after the transaction.
+ * A plain write above a transaction's lock wins like any newer cell. It does so in a cluster too,
+ * where it is ordered after the transaction.
  *
- * @param runs Of one partition; at least one, and none empty.
+ * @param runs One per replica, all of the same partition; at least one, and none empty.
  */
 export function mergeRuns(runs: readonly CellRun[], pages: PageCollector): void {
   const first = runs[0]!
@@ -19,7 +20,7 @@ export function mergeRuns(runs: readonly CellRun[], pages: PageCollector): void 
   const isAsFirst = (run: CellRun) =>
     run === first ||
     compareRanges(first.cells, first.at, first.at + bytes, run.cells, run.at, run.at + bytes) === 0
-  // Replicas mostly have the same cells, and equal bytes end at the same cell.
+  // Fast path: replicas usually have the same bytes, which then also end at a cell boundary.
   if (runs.every(isAsFirst)) {
     pages.add(first.cells, first.at, first.at + bytes, partition)
     for (const run of runs) run.at += bytes
@@ -59,7 +60,7 @@ export interface MergedPage {
   readonly lastKey: Buffer
 }
 
-/** Collects cells into pages. Neighbours in one buffer are copied together. Pure. */
+/** Collects cells into pages. Cells that are adjacent in one buffer are copied together. Pure. */
 export class PageCollector {
   /** The closed pages, for the caller to take. */
   readonly closed: MergedPage[] = []
@@ -86,7 +87,6 @@ export class PageCollector {
     this.to = to
   }
 
-  /** Closes the current page, unless it is empty. */
   close(): void {
     if (this.bytes === 0) return
     this.endPiece()

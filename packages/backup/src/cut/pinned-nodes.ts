@@ -5,10 +5,10 @@ export const FAILURES_MAX = 8
 /** This many partitions in a row are read from the same nodes, which saves them seeks. */
 const SAME_NODES_PARTITIONS = 16
 
-/** Too few nodes still have the pins of a cut. A new cut may succeed. */
+/** Too few nodes still have a cut's snapshot pinned. A new cut may succeed. */
 export class LostCut extends CassioError {}
 
-/** The nodes of a cut, and which of them are read for a partition. Pure. */
+/** Tracks the failures of a cut's nodes, and chooses the nodes to read for a partition. Pure. */
 export class PinnedNodes {
   private readonly failures: number[]
   private readonly causes = new Map<number, NodeCause>()
@@ -21,9 +21,9 @@ export class PinnedNodes {
   }
 
   /**
-   * The fewest nodes needed. They take turns, but those in other datacenters come later, and those
-   * that have failed last.
-   * @throws LostCut CASSIO_UNAVAILABLE if too many were given up.
+   * Returns the fewest nodes that suffice for a partition. Nodes take turns, but local nodes are
+   * preferred to remote ones, and both to nodes that have failed.
+   * @throws LostCut CASSIO_UNAVAILABLE if too many nodes were given up.
    */
   choose(partition: number): number[] {
     const { failures } = this
@@ -49,7 +49,7 @@ export class PinnedNodes {
     this.causes.delete(node)
   }
 
-  /** @returns how often in a row the node has failed before; 0 if it is given up. */
+  /** @returns the node's earlier consecutive failures, for the backoff; 0 if it is given up. */
   onFailure(node: number, { code, message }: CassioError): number {
     const before = this.failures[node]!
     if (before >= FAILURES_MAX) return 0

@@ -1,7 +1,7 @@
 import type { PackedPage } from '@cassiopeia/protocol'
 import type { PlacedCell } from '../cells/cell-pages'
 
-/** Reads the page of one node's pin that begins in the first of these partitions. */
+/** Reads one page from a node's snapshot, starting in the first of these partitions. */
 export type FetchPage = (partitions: number[], afterKey: Buffer | undefined) => Promise<PackedPage>
 
 /** A call names at most this many partitions. Most pages end within the first few. */
@@ -15,18 +15,18 @@ export interface CellRun extends PlacedCell {
   readonly end: number
 }
 
-/** Walks over the cells that one node has of some partitions. It reads one page ahead. */
+/** Iterates over one node's cells in the given partitions. It reads one page ahead. */
 export class ReplicaCursor implements CellRun {
   cells = NOTHING
   at = 0
   end = 0
   partition = 0
   private ends = NOTHING
-  /** The offset in `ends` of the first partition that was not entered yet. */
+  /** `ends` has a (partition, end offset) pair per partition. This is the next pair's offset. */
   private endsAt = 0
   /** No later page has cells of the partitions below this one. */
   private completeBelow = 0
-  /** The index of the first partition of the next page. */
+  /** The index in `partitions` at which the next page begins. */
   private first = 0
   private next: Promise<PackedPage> | undefined
 
@@ -43,8 +43,8 @@ export class ReplicaCursor implements CellRun {
   }
 
   /**
-   * Makes the run show the next cells of a partition; it is empty once there are no more. The
-   * caller reads all cells of one partition before it turns to the next.
+   * Sets `at` and `end` to the next cells of `partition`; they are equal once there are no more.
+   * The caller must read all cells of one partition before it turns to the next.
    * @returns false if `load` must be called first.
    */
   enter(partition: number): boolean {

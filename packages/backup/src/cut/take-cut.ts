@@ -24,28 +24,28 @@ import type { Cut, CutOptions } from './cut'
 import { CutReader } from './cut-reader'
 import { PinnedNodes } from './pinned-nodes'
 
-/** A cut is given up after this many attempts, which take about ten seconds. */
+/** Taking a cut (a snapshot of the cluster) fails after this many attempts: about ten seconds. */
 export const CUT_ATTEMPTS_MAX = 12
 /** A keyspace is left out only after this many attempts, since its nodes may just be busy. */
 const COMPLETE_ATTEMPTS = 4
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 2_000
-/** A node may wait for a flush before it is held, and for the voters before and after. */
+/** Generous: a node may wait for a flush first, and for the Raft voters before and after. */
 const CUT_TIMEOUT_MS = 30_000
 const PAGE_TIMEOUT_MS = 15_000
 const KEEP_TIMEOUT_MS = 5_000
-/** The pins outlast five lost calls in a row. */
+/** The keepalive interval. The nodes' pins survive five lost keepalives in a row. */
 const KEEP_EVERY_MS = PIN_IDLE_MS / 6
 
 export type CutPorts = Pick<Ports, 'timers' | 'random'>
 
 /**
- * Pins the stores of a cluster at one moment. Each attempt holds writes for at most 100 ms,
- * unless a node is stalled for longer. The caller must close the cut.
+ * Takes a cut: makes all nodes pin their stores at one moment. Each attempt pauses writes for at
+ * most 100 ms, unless a node is stalled for longer. The caller must close the cut.
  *
  * @throws CassioError CASSIO_UNAVAILABLE if no attempt had a quorum of each partition's replicas;
- *   CASSIO_FORBIDDEN without the grant `backup`; CASSIO_REFUSED below feature level 4;
- *   CASSIO_NO_KEYSPACE; CASSIO_ABORTED.
+ * CASSIO_FORBIDDEN without the grant `backup`; CASSIO_REFUSED below feature level 4;
+ * CASSIO_NO_KEYSPACE; CASSIO_ABORTED.
  */
 export async function takeCut(
   client: CassioClient,
@@ -74,7 +74,7 @@ export async function takeCut(
   }
 }
 
-/** The calls and pauses of one cut. They end with it, with its client, or at the signal. */
+/** The calls and pauses of one cut. Closing the cut or the client aborts them, as does `signal`. */
 class CutCalls {
   private readonly aborter = new AbortController()
   readonly ended = this.aborter.signal
@@ -115,7 +115,7 @@ class CutCalls {
   }
 }
 
-/** The cells of one keyspace that are read: those with stamps above this time. */
+/** Selects the cells of one keyspace whose stamps are above `aboveMs`; -1 selects all. */
 interface Block {
   readonly id: number
   readonly aboveMs: number
@@ -176,7 +176,7 @@ class PinnedCut implements Cut {
       ...[first].filter(isRead),
       ...others.map(({ keyspace, aboveMs }) => ({ id: keyspace.id, aboveMs })),
     ]
-    // Records are few, so those of all keyspaces are read.
+    // Transaction records are few, so those of all keyspaces are read.
     const records = [first, ...keyspaces.map(({ keyspace }) => ({ id: keyspace.id, aboveMs: -1 }))]
     const whole = (blocks: Block[]) => blocks.map((block) => ({ ...block, aboveMs: -1 }))
     this.whole = this.sourceOf(whole(records), whole(cells))
@@ -230,12 +230,12 @@ class PinnedCut implements Cut {
       const to = Math.min(toPartition, first + 2 ** partitionBits)
       if (from >= to) continue
       const wanted = { ...selection, records, aboveMs, keyspaceId: id || undefined }
-      // A node may not have emptied the block of a purged keyspace yet.
+      // These partitions may still hold cells of a purged keyspace that had the same number.
       yield* pagesIn(new Set([id]), this.reader.read(wanted, { from, to }), partitionBits)
     }
   }
 
-  /** The reader may pause for long, and it leaves the spare replicas alone until it needs them. */
+  /** Keeps the pins alive. Reads would not: the reader may pause, and skips spare replicas. */
   private keepLater(): void {
     const { calls, id } = this
     if (calls.ended.aborted) return
@@ -251,12 +251,12 @@ class PinnedCut implements Cut {
     try {
       await calls.control.call('cut-keep', { id, isEnd: true }, { timeoutMs: KEEP_TIMEOUT_MS })
     } catch {
-      // The nodes end the pins themselves.
+      // The pins time out on the nodes.
     }
   }
 }
 
-/** Returns a function that finds the groups of a partition in any keyspace. */
+/** Returns a function that finds the `ReadGroup`s of a partition in any keyspace. */
 function groupsIn(answer: CutAnswer): (partition: number) => readonly ReadGroup[] {
   const { partitionBits, keyspaces = [] } = answer
   const blocks = [decodeReadGroups(answer.groups)]

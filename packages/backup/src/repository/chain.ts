@@ -22,13 +22,13 @@ export async function forEach<Item>(
 }
 
 /**
- * A full backup and its increments, with their manifests. Each increment names its parent. Usually
- * that is the point before it, but two runners may have continued the same point.
+ * A full backup and its increments (each a *point*), with their manifests. An increment names its
+ * parent. That is usually the previous point, but two backup runs may have continued the same one.
  */
 export class Chain {
   private constructor(
     readonly listing: ChainListing,
-    /** The points by name, or why one cannot be read. */
+    /** The points by name; for an unreadable point, the error. */
     private readonly read: ReadonlyMap<string, Point | CassioError>,
   ) {}
 
@@ -51,14 +51,14 @@ export class Chain {
     return new Chain(listing, read)
   }
 
-  /** Returns a point, or why its manifest cannot be read or one of its packs is not there. */
+  /** Returns a point, or an error if its manifest is unreadable or one of its packs is missing. */
   point(name: string): Point | CassioError {
     return this.read.get(name) ?? damaged(manifestName(name), 'is missing')
   }
 
   /**
-   * The points that make up a point: the full backup first, and the point itself last.
-   * @throws CassioError as `point` returns them.
+   * The points that are needed to restore point `name`: the full backup first, and `name` last.
+   * @throws CassioError the errors that `point` returns.
    */
   pathTo(name: string): Point[] {
     const path: Point[] = []
@@ -90,7 +90,7 @@ export async function filesOf(
   return files
 }
 
-/** Adds the files of a later point. A file that it could not copy keeps its earlier copy. */
+/** Adds the files of a later point. If that point failed to copy a file, the old copy stays. */
 export function addFiles(files: Map<string, SavedFile>, later: readonly SavedFile[]): void {
   for (const file of later) {
     if (isSaved(file) || files.get(file.upload)?.sha256 !== file.sha256) {

@@ -4,9 +4,9 @@ import { type PointName, parseLineName, parsePointName } from './names'
 import type { Repository } from './repository'
 
 export interface PointChoice {
-  /** See `matchingLines`. It is needed if the repository has several lines. */
+  /** Chooses a line (one cluster's backups) if there are several. See `matchingLines`. */
   readonly cluster?: string | undefined
-  /** Chooses the last point that was taken at this time or earlier. Default: the latest. */
+  /** Chooses the last point (backup) taken at this time or earlier. Default: the latest. */
   readonly atMs?: number | undefined
   /** LINE/CHAIN/POINT, in place of the other fields. */
   readonly name?: string | undefined
@@ -27,8 +27,8 @@ export async function choosePoint(
 }
 
 /**
- * Returns the latest point of a line, or the last one up to a time. That goes by the times alone: a
- * point of a clock that was set back must not hide the earlier ones.
+ * Returns the latest point of a line, or the last one up to `atMs`. Then only the times count, not
+ * the order: a point taken after a clock was set back must not hide the earlier ones.
  * @throws CassioError CASSIO_INVALID.
  */
 export async function pointIn(
@@ -48,7 +48,7 @@ export async function pointIn(
 }
 
 /**
- * @param wanted The beginning of a cluster's id. With .1, .2 or so on it means one of its lines.
+ * @param wanted A prefix of a cluster's id. A suffix .1, .2 and so on selects one of its lines.
  * @throws CassioError CASSIO_INVALID if no line matches.
  */
 export async function matchingLines(repository: Repository, wanted = ''): Promise<string[]> {
@@ -65,7 +65,7 @@ export async function matchingLines(repository: Repository, wanted = ''): Promis
   throw new CassioError('CASSIO_INVALID', message, { advice: 'Correct --cluster.' })
 }
 
-/** The value of `--cluster` that means just this one of `all` lines. Pure. */
+/** Returns the value of `--cluster` that selects only `line` among `all`. Pure. */
 export function labelOf(line: string, all: readonly string[], digits?: number): string {
   const { clusterId, number } = parseLineName(line)
   const isAlone = all.every((each) => each === line || parseLineName(each).clusterId !== clusterId)

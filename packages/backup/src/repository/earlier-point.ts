@@ -5,14 +5,17 @@ import { byAge, type PointName, parseChainName } from './names'
 import { openPoint } from './open-point'
 import type { Repository } from './repository'
 
-/** Finds the point to use in place of one that is damaged, lacks a keyspace, or is misdated. */
+/**
+ * Finds an earlier point (one backup) to use in place of one that is damaged, lacks a keyspace, or
+ * has a wrong time. A *line* is the series of one cluster's points.
+ */
 
-/** A search by the runner's clock reads at most this many manifests: five days at one in 5m. */
+/** The most manifests that `lastPointByBothClocks` reads: five days of one per five minutes. */
 const DATED_POINTS_MAX = 1_440
 
 /**
- * Returns the last earlier point of the line whose objects are all there.
- * @param without An object that is known to have wrong bytes.
+ * Returns the last point before `before`, in the same line, that has all its objects.
+ * @param without The name of an object that is known to be corrupt.
  */
 export async function lastIntactPoint(
   repository: Repository,
@@ -22,7 +25,7 @@ export async function lastIntactPoint(
 ): Promise<PointName | undefined> {
   const opens = (point: Point) => openPoint(repository, point, scratch).catch(undefinedIfUnreadable)
   for await (const points of earlierChains(repository, before, without)) {
-    // A point inherits the damage of its parent, so the intact ones come first.
+    // A point inherits the damage of its parent, so a binary search finds the last intact one.
     let [intact, damaged] = [-1, points.length]
     for (let at = damaged - 1; intact + 1 < damaged; at = (intact + damaged) >> 1) {
       if (await opens(points[at]!)) intact = at
@@ -34,9 +37,9 @@ export async function lastIntactPoint(
 }
 
 /**
- * Returns the last point that was taken up to `atMs` by the cluster's clock and by the runner's.
- * A single node has no others to confirm its clock, and two nodes that disagree cannot tell which
- * is right.
+ * Returns the last point that was taken up to `atMs` by both the cluster's clock and that of the
+ * backup process (the runner). The cluster's clock alone may be wrong: a single node has no others
+ * to confirm it, and two nodes that disagree cannot tell which is right.
  */
 export async function lastPointByBothClocks(
   repository: Repository,

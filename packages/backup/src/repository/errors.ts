@@ -23,19 +23,19 @@ export function isDamage(error: unknown): error is CassioError {
   return error instanceof CassioError && error.code === 'CASSIO_CORRUPT'
 }
 
-/** An object is intact, but was written with another key than the given one, or without any. */
+/** An object is intact, but was encrypted with a different key, or not encrypted at all. */
 export class WrongKey extends CassioError {
   constructor(message: string, advice: string) {
     super('CASSIO_CONFIG', message, { advice })
   }
 }
 
-/** Whether an object cannot be read with any key. A backup then has to do without it. */
+/** Whether an object is damaged or archived, so no encryption key would make it readable. */
 export function isOutOfReach(error: unknown): error is CassioError {
   return isDamage(error) || error instanceof ArchivedObject
 }
 
-/** Whether the error is about one point, so that others may still be read. */
+/** Whether the error concerns only one backup, so that others may still be readable. */
 export function isUnreadable(error: unknown): error is CassioError {
   return isOutOfReach(error) || error instanceof WrongKey
 }

@@ -15,19 +15,18 @@ import { REQUESTS_MAX } from './repository'
 import { isSaved, type SavedFile } from './saved-files'
 
 /**
- * Looks for the content of files that a backup has left in the nodes' bucket. Only the nodes can
- * decrypt it, so the check is that each object exists.
+ * Checks the files that a backup did not copy, but left in place in the cluster's own bucket. Only
+ * the nodes can decrypt their content, so the check is that each object exists.
  */
 
 export interface InPlaceReport {
   readonly count: number
   /** How many of the files lack objects. */
   readonly gone: number
-  /** Why the bucket could not be asked. `gone` is too low then. */
+  /** Why the bucket could not be listed. `gone` may then be too low. */
   readonly problem?: CassioError | undefined
 }
 
-/** Asks the buckets, once for each file. */
 export class InPlaceCheck {
   private readonly buckets = new Map<string, Bucket>()
   private readonly problems = new Map<string, CassioError>()
@@ -38,7 +37,7 @@ export class InPlaceCheck {
     private readonly signal?: AbortSignal,
   ) {}
 
-  /** @param copies The record of each file's copy; undefined if the point has none. */
+  /** @param copies For each file, the record of its objects; undefined if the backup has none. */
   async check(copies: readonly (Buffer | undefined)[]): Promise<InPlaceReport> {
     let gone = 0
     let problem: CassioError | undefined
@@ -76,9 +75,9 @@ export class InPlaceCheck {
   }
 }
 
-/** Follows the files in place through the points of a chain, from the oldest. Pure. */
+/** Tracks the files left in place across a full backup and its increments, oldest first. Pure. */
 export class FilesInPlace {
-  /** The SHA-256 of each, by its upload. */
+  /** The SHA-256 of each file, by its upload id. */
   private readonly files = new Map<string, string>()
   private readonly copies = new Map<string, Buffer>()
   private readonly deleted = new Set<string>()
@@ -101,7 +100,7 @@ export class FilesInPlace {
     else if (isSaved(file)) this.files.delete(file.upload)
   }
 
-  /** Returns the argument of `InPlaceCheck.check` for the last point that was added. */
+  /** Returns the argument of `InPlaceCheck.check` for the last backup that was added. */
   needed(): (Buffer | undefined)[] {
     for (const [upload, sha256] of this.files)
       if (this.deleted.has(sha256)) this.files.delete(upload)

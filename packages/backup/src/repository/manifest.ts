@@ -4,14 +4,14 @@ import { damaged } from './errors'
 import { STREAMS, type Stream } from './names'
 
 /**
- * The manifest describes a point, and is written last: a point exists once it has one. Pure.
+ * Describes a point (one backup). The manifest is written last, and makes the point exist. Pure.
  * @see docs/internals/formats/backup.md
  */
 export interface Manifest extends Moment {
-  /** The whole name of the point before this one. A full backup has none. */
+  /** The full name of the point that this increment continues. A full backup has none. */
   readonly parent?: string | undefined
   readonly partitionBits: number
-  /** The `since` of the next increment. */
+  /** An opaque position, which the next increment passes as `CutOptions.since`. */
   readonly next: Buffer
   readonly cellCount: number
   /** The size of the cells before compression. */
@@ -20,15 +20,15 @@ export interface Manifest extends Moment {
   /** The large files that this point adds to its chain, and their size. */
   readonly fileCount: number
   readonly fileBytes: number
-  /** Those that `--files-in-place` leaves in the cluster's own bucket. */
+  /** The number of files that `--files-in-place` has left in the cluster's own bucket. */
   readonly inPlaceCount: number
   /** The files that the point lacks, because they were damaged in the cluster. Absent if none. */
   readonly damagedFileCount?: number | undefined
-  /** Present if the cluster has noted the point in its history: see `runner/lineage.ts`. */
+  /** Present if the point was recorded in the cluster's own data: see `runner/lineage.ts`. */
   readonly lineage?: Lineage | undefined
-  /** Without a `lineage`: the whole name of the last earlier point that was noted, if any. */
+  /** Without a `lineage`: the full name of the last earlier point that was recorded, if any. */
   readonly lastNoted?: string | undefined
-  /** How far the cluster's clock was ahead of the runner's. Absent if the two agreed. */
+  /** How far the cluster's clock was ahead of the backup process's. Absent if they agreed. */
   readonly clockAheadMs?: number | undefined
   readonly packs: Readonly<Record<Stream, readonly PackEntry[]>>
 }
@@ -127,12 +127,11 @@ export function isTable<Row>(rows: unknown, columns: readonly Check[]): rows is 
   return Array.isArray(rows) && rows.every(isRow)
 }
 
-/** The size of a point's packs in the bucket. */
 export function packBytesOf({ packs }: Manifest): number {
   return STREAMS.flatMap((stream) => packs[stream]).reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-/** What a point has lacked from the beginning; undefined if it is complete. */
+/** The keyspaces and files that a point could not save; undefined if it is complete. */
 export function gapsOf({ lacking = [], damagedFileCount = 0 }: Manifest): PointGaps | undefined {
   if (lacking.length + damagedFileCount === 0) return undefined
   return { keyspaces: lacking.map(({ name }) => name), files: damagedFileCount }

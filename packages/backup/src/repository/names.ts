@@ -1,24 +1,25 @@
 import type { Random } from '@cassiopeia/env'
 
 /**
- * The names in a repository. Pure.
+ * The names of the objects in a backup repository. Pure.
  *
  *     LINE/CHAIN/POINT/manifest
  *     LINE/CHAIN/POINT/cells-000000
  *     LINE/CHAIN/reading-LABEL
  *     LINE/uploads/UPLOAD/000000-COPY
  *
- * A line is a series of points, each of which has the earlier ones in its past. LINE is the
- * cluster's id. Further lines of one cluster end with .2, .3 and so on: see `runner/lineage.ts`.
+ * A point is one backup, and a chain is a full backup with its increments. A line has the chains of
+ * one history of a cluster. LINE is the cluster's id; a clone with the same id gets a further line,
+ * which ends with .2, .3 and so on. See `runner/lineage.ts`.
  *
  * CHAIN and POINT are labels such as 000012-20261218T163000.250Z-5f3a9c01. The number orders them,
- * also if the cluster's clock was set back. The random end keeps two runners from writing one name.
+ * even if the cluster's clock was set back. The random suffix keeps concurrent runs apart.
  *
  * @see docs/internals/formats/backup.md
  */
 
 export interface Label {
-  /** The whole name, from the repository's root. */
+  /** The full name, from the repository's root. */
   readonly name: string
   readonly number: number
   readonly takenAtMs: number
@@ -35,7 +36,7 @@ export interface PointName extends Label {
   readonly chain: string
 }
 
-/** The sequences of packs that a point has. */
+/** A point's data has these three streams. Each is stored as a sequence of objects, or packs. */
 export const STREAMS = Object.freeze(['records', 'cells', 'uploads'] as const)
 export type Stream = (typeof STREAMS)[number]
 
@@ -117,7 +118,7 @@ export function parseSegmentName(name: string): SegmentName | undefined {
   return upload === undefined ? undefined : { upload, number: Number(number), copy: copy! }
 }
 
-/** An empty object that keeps retention away from a chain: see `reader-mark.ts`. */
+/** An empty object that protects a chain from deletion by `--keep`: see `reader-mark.ts`. */
 export interface MarkName {
   readonly name: string
   readonly writtenAtMs: number

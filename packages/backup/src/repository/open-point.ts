@@ -14,11 +14,12 @@ import { readChunks } from './saved-files'
 import type { SavedPoint } from './saved-point'
 
 /**
- * Opens a point for reading. It checks the key, all manifests that the point needs, and that each
- * of their objects is there with its size. The bytes of an object are checked when it is read.
+ * Opens a point (one backup) for reading. Checks the encryption key, all manifests that the point
+ * needs, and that each of their objects exists with the right size. An object's bytes are checked
+ * when it is read.
  *
- * @param scratch Takes merged increments if the chain is long.
- * @throws CassioError CASSIO_CORRUPT; CASSIO_CONFIG for a wrong key; as the bucket does.
+ * @param scratch Holds merged increments if the chain is long.
+ * @throws CassioError CASSIO_CORRUPT; CASSIO_CONFIG for a wrong key; the bucket's errors.
  */
 export async function openPoint(
   repository: Repository,

@@ -5,15 +5,15 @@ import type { Repository } from './repository'
 import { expand, SALT_BYTES, type Seal } from './seal'
 
 /**
- * A stream of a point is a sequence of packs. A pack has sealed blocks, and ends with a block that
- * lists them. So a reader can fetch the blocks of some partitions by a ranged request.
+ * A backup stores each stream of data as a sequence of objects, called packs. A pack has sealed
+ * blocks (see `Seal`), and ends with an index block. So a ranged request can fetch some partitions.
  *
  * @see docs/internals/formats/backup.md
  */
 
-/** A pack ends with the first block that reaches this size. */
+/** A pack is closed as soon as it reaches this size. */
 export const PACK_BYTES = 16 * 1024 * 1024
-/** One request reads blocks up to this size. The next request runs while they are used. */
+/** One request reads blocks up to this total size. The next request is made ahead of time. */
 const RANGE_BYTES = 1024 * 1024
 /** Four numbers: the sizes of a block after and before sealing, its first and last partition. */
 const INDEX_ENTRY_BYTES = 16
@@ -77,7 +77,7 @@ export class PackWriter {
     return this.packs
   }
 
-  /** Waits until no request runs any more. It never rejects. */
+  /** Waits until no request is running. It never rejects. */
   async settle(): Promise<void> {
     await this.storing.catch(() => {})
   }
@@ -115,7 +115,7 @@ export class PackReader {
 
   async index(): Promise<BlockEntry[]> {
     const { bytes, indexAt } = this.entry
-    // The further byte shows if the object has grown.
+    // Ask for one extra byte, to detect an object that has grown.
     const range = { offset: indexAt, length: bytes - indexAt + 1 }
     const opened = await this.repository.read(this.name, range, (read) => this.open(read, indexAt))
     return decodeIndex(expand(opened, this.name), indexAt, this.name)
@@ -128,7 +128,7 @@ export class PackReader {
     for (const [i, range] of ranges.entries()) {
       const opened = await ahead!
       ahead = ranges[i + 1] && this.readRange(ranges[i + 1]!)
-      // The error is thrown in the next round, if there is one.
+      // The next iteration throws the error, if the caller gets that far.
       ahead?.catch(() => {})
       for (const [j, { firstPartition, lastPartition }] of range.entries()) {
         yield { bytes: expand(opened[j]!, this.name), firstPartition, lastPartition }

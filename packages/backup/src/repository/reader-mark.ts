@@ -4,15 +4,15 @@ import { type MarkName, newMarkName } from './names'
 import type { Repository } from './repository'
 
 /**
- * Keeps retention away from a chain that is being restored. The restore may run in another cluster
- * than the backups, so the two meet only in the repository: the reader stores an empty object in
- * the chain's folder, whose name has the time.
+ * Keeps retention (`--keep`) from deleting a chain of backups that is being restored. The restore
+ * may run in another cluster than the backups, so the two can communicate only through the
+ * repository: the reader stores a mark, an empty object named by the time, in the chain's folder.
  */
 
 /** A mark outlasts its reader for this long, so that an interrupted restore can be continued. */
 export const MARK_LIFE_MS = 24 * 3_600_000
 const RENEW_EVERY_MS = 3_600_000
-/** A restore does not wait longer for a bucket that takes no writes. */
+/** The timeout for writing or deleting a mark, so that the bucket cannot stall a restore. */
 const REQUEST_MS = 10_000
 
 /** Pure. A mark from a clock that is far ahead must not keep its chain for years. */
@@ -33,7 +33,7 @@ export class ReaderMark {
     private readonly ports: Pick<Ports, 'clock' | 'timers'>,
   ) {}
 
-  /** A failure is in `problem`, and does not stop the reader. */
+  /** Writes a mark, and renews it hourly. A failure is not thrown, but stored in `problem`. */
   static async set(
     repository: Repository,
     chain: string,
@@ -72,7 +72,7 @@ export class ReaderMark {
   private async replace(name: string | undefined): Promise<void> {
     const former = this.name
     this.name = name
-    // Retention deletes a mark that stays.
+    // If this fails, retention deletes the mark later.
     if (former !== undefined) await this.repository.delete(former, REQUEST_MS).catch(() => {})
   }
 }

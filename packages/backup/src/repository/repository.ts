@@ -18,40 +18,39 @@ import {
 } from './names'
 import { openObject, SALT_BYTES, Seal, sealObject, type WholeObject } from './seal'
 
-/** How often an object is read before it counts as damaged: the fault may be one of the answer. */
+/** An object counts as damaged only after this many reads: the fault may be in the transfer. */
 const READS_MAX = 3
-/** Requests for small objects that run at the same time. */
+/** The limit on concurrent requests for small objects. */
 export const REQUESTS_MAX = 16
 
 export interface RepositoryOptions {
-  /** The user's key. Without it, objects are written and expected unencrypted. */
+  /** The encryption key. Without it, objects are written and expected unencrypted. */
   readonly key?: Buffer | undefined
   readonly signal?: AbortSignal | undefined
 }
 
-/** The size of each object, by its name. */
 export type Sizes = ReadonlyMap<string, number>
 
-/** The contents of a chain's folder. */
 export interface ChainListing {
   /** The points that have a manifest, from the oldest. */
   readonly points: readonly PointName[]
-  /** The points without one. They are being written, or their runner was killed. */
+  /** The points without a manifest. They are being written, or their process was killed. */
   readonly unfinished: readonly PointName[]
   readonly marks: readonly MarkName[]
   readonly sizes: Sizes
 }
 
 /**
- * The backups in a bucket. This class lists, reads and writes their objects. The other parts:
+ * The backups in a bucket. A *point* is one backup, a *chain* is a full backup with its increments,
+ * and a *line* has the chains of one cluster. This class lists, reads and writes their objects.
  *
- * - `names`, `seal`, `manifest`, `packs` and `saved-files` are the format.
- * - `chain` finds the points that a point needs, and checks that their objects exist.
- * - `choose-point` and `open-point` give a restore its cells.
- * - `verify` reads everything, and `files-in-place` looks for what was not copied.
- * - `retention` deletes what has expired, unless it has a `reader-mark`.
+ * - `names`, `seal`, `manifest`, `packs` and `saved-files` define the format.
+ * - `chain` finds the earlier points that a point needs, and checks that their objects exist.
+ * - `choose-point` and `open-point` select a point for a restore, and read its cells.
+ * - `verify` reads everything, and `files-in-place` checks the files that were not copied.
+ * - `retention` deletes what has expired, unless a restore protects it with a `reader-mark`.
  *
- * Methods reject as those of the bucket do. Objects with other names than ours are ignored.
+ * Methods reject with the bucket's errors. Objects whose names do not fit the format are ignored.
  */
 export class Repository {
   constructor(
@@ -64,7 +63,7 @@ export class Repository {
     return this.bucket.address
   }
 
-  /** Returns the same repository, whose requests end with `signal` instead. */
+  /** Returns the same repository, with `signal` as the signal that aborts its requests. */
   until(signal: AbortSignal | undefined): Repository {
     return new Repository(this.bucket, this.random, { ...this.options, signal })
   }
@@ -84,13 +83,13 @@ export class Repository {
     return lines.sort()
   }
 
-  /** The lines of one cluster by their numbers, also those without a point. */
+  /** The lines of one cluster, ordered by number, including those without a point. */
   async linesOf(clusterId: string): Promise<string[]> {
     const own = (await this.folders('')).filter((at) => parseLineName(at).clusterId === clusterId)
     return own.sort((a, b) => parseLineName(a).number - parseLineName(b).number)
   }
 
-  /** The chains of a line from the oldest, also those without a point. */
+  /** The chains of a line, oldest first, including those without a point. */
   async chains(line: string): Promise<ChainName[]> {
     const folders = await this.folders(`${line}/`)
     return folders.flatMap((folder) => parseChainName(folder) ?? []).sort(byAge)
@@ -116,7 +115,7 @@ export class Repository {
     return { points: all.filter(isFinished), unfinished, marks, sizes }
   }
 
-  /** The objects that hold a line's large files, or the file of one upload. */
+  /** Lists the objects that hold a line's large files, or only the file of one upload. */
   async listSegments(line: string, upload?: string): Promise<Sizes> {
     const sizes = new Map<string, number>()
     const folder = uploadsFolder(line) + (upload === undefined ? '' : `${upload}/`)
@@ -149,7 +148,6 @@ export class Repository {
     return []
   }
 
-  /** Whether a point has a manifest. */
   async has(point: string): Promise<boolean> {
     return (await this.bucket.get(manifestName(point), this.call)) !== undefined
   }
@@ -166,7 +164,7 @@ export class Repository {
   }
 
   /**
-   * Reads an object or a range of it, and returns what `check` makes of it.
+   * Reads an object or a range of it, and returns the result of `check` on its bytes.
    * @throws CassioError CASSIO_CORRUPT if the object is missing, or if `check` keeps throwing that.
    */
   async read<Result>(
@@ -204,7 +202,7 @@ export class Repository {
       })
     } catch (error) {
       if (!isDamage(error)) throw error
-      // If it stays, its readers find the damage.
+      // If the delete fails, readers of the object will detect the damage.
       await this.delete(name).catch(() => {})
       const message = `${this.address} does not return the bytes that it was given for ${name}`
       const advice = 'Check the bucket, its disks and proxies. This point was not saved.'

@@ -7,28 +7,32 @@ import { type ChainListing, REQUESTS_MAX, type Repository, type Sizes } from './
 import { readSavedFiles, segmentsOf } from './saved-files'
 
 /**
- * Deletes what has expired. It looks only at one line, and counts from that line's newest full
- * backup, not from today. The cluster's clock and the runner's must agree that something has
- * expired.
+ * Deletes expired backups. A *point* is one backup, a *chain* is a full backup with its increments,
+ * and *segments* are the copies of large files, which chains share. Only one cluster's backups (one
+ * *line*) are considered. Age counts from the newest full backup, not from today, and the cluster's
+ * clock and that of the backup process (the *runner*) must both agree on it.
  *
- * 1. A chain expires when the next one began `keepMs` ago or earlier. So a point remains for each
- *    time within `keepMs`, also after weeks without backups. Manifests go first, from the newest:
- *    wherever the deletion stops, the points that are still listed are complete. A chain stays
- *    while it has a `reader-mark`, or the last copy of a keyspace that later chains lack.
- * 2. The packs of unfinished points go once their runner has been without the lock for an hour.
+ * 1. A chain expires when the next one began at least `keepMs` ago. So a point remains for each
+ *    time within `keepMs`, even after weeks without backups. Manifests are deleted first, newest
+ *    first, so the listed points are complete wherever the deletion stops. A chain stays while it
+ *    has a `reader-mark`, or the last copy of a keyspace that later chains lack.
+ * 2. The packs of an unfinished point go once its runner has been without the lock for an hour.
  * 3. Segments go if no remaining point names them.
  *
- * The runner may have lost its lock at any step, and must not delete what its successor needs.
- * That one continues the newest chain, and writes points that come after ours; neither is touched.
- * Step 3 takes only segments that were listed before our cut. Their files were stored before the
- * cut, so if the cut lacks one, it was deleted, and no later point has it.
+ * The runner may lose its lock at any step, and must not delete what its successor needs. The
+ * successor continues the newest chain, and writes points after ours; neither is touched. Step 3
+ * deletes only segments that were listed before our snapshot. Their files were stored before the
+ * snapshot, so a file that the snapshot lacks was deleted, and no later point has it.
  *
  * Retention runs after a full backup, and after a run that could not write, since the repository
- * may be full. Then step 3 takes only segments that the expired chains name. Any other may be the
- * copy of a new file, which the next attempt needs.
+ * may be full. In that case step 3 deletes only segments that the expired chains name. Any other
+ * segment may be the copy of a new file, which the next attempt needs.
  */
 
-/** A runner confirms its lock just before it writes a manifest, which takes at most minutes. */
+/**
+ * An unfinished point is abandoned once its runner has been without the lock for this long. A
+ * runner confirms its lock just before it writes a manifest, which takes minutes at most.
+ */
 export const LEFTOVER_MS = 3_600_000
 
 export interface RetentionPlan {
@@ -41,8 +45,8 @@ export interface RetentionPlan {
 }
 
 /**
- * Pure.
- * @param chains Those of one line, from the oldest.
+ * Decides what to delete. Pure.
+ * @param chains The chains of one line, oldest first.
  * @param spared Chains that stay, however old they are.
  */
 export function planRetention(
@@ -62,9 +66,9 @@ export function planRetention(
     const next = complete[i + 1]?.points[0]
     return next?.number === 0 && [...chain.points, next].every((point) => isOld(point, horizonMs))
   })
-  // The runner of an earlier point had lost the lock when this one was taken.
+  // The runner of any point before `settled` had lost the lock when `settled` was taken.
   const settled = points.filter((point) => isOld(point, newestMs - LEFTOVER_MS)).at(-1)
-  // A full repository gets no later point, so there the failed run's own cut has to do.
+  // A full repository gets no later point, so count from the failed run's own snapshot.
   const isGivenUp = ({ name, takenAtMs }: PointName) =>
     failed !== undefined &&
     (name === failed.name || takenAtMs <= Math.min(failed.takenAtMs, cutAtMs) - LEFTOVER_MS)
@@ -93,7 +97,7 @@ export interface Deleted {
   chains: number
   objects: number
   bytes: number
-  /** Why something stays that has expired. The next full backup tries again. */
+  /** Why some expired objects were not deleted. The next full backup tries again. */
   problem?: CassioError
 }
 
@@ -101,11 +105,11 @@ export interface RetentionOptions {
   /** The newest full backup of the line. */
   readonly newest: PointName
   readonly keepMs: number
-  /** The runner's own clock at its cut. */
+  /** The runner's own clock when it took its snapshot. */
   readonly cutAtMs: number
-  /** The same clock now. A restore renews its mark during a backup, which may take days. */
+  /** The runner's clock now. A backup may take days, in which a restore renews its mark. */
   readonly nowMs: number
-  /** The segments that the line had before the cut of `newest`, if this run has saved that. */
+  /** The line's segments before the snapshot of `newest`. Only set if this run saved `newest`. */
   readonly segmentsBefore?: Sizes | undefined
   /** The point that this run could not write, and for which it will write no manifest. */
   readonly failed?: PointName | undefined
@@ -142,7 +146,7 @@ export async function applyRetention(
     const segments = failed
       ? await namedBy(repository, plan.expired)
       : (segmentsBefore ?? new Map())
-    // Once the chains are gone, only a full backup can tell that their segments are unused.
+    // Keep the chains while their segments must stay: later only a full backup could free those.
     const waits = failed !== undefined && plan.mayBeWriting && segments.size > 0
     for (const { points, sizes } of waits ? [] : plan.expired) {
       const manifests = new Set(points.map(({ name }) => manifestName(name)).reverse())
@@ -164,8 +168,8 @@ export async function applyRetention(
 }
 
 /**
- * Finds the expired chains that must stay for a keyspace: the full backup that replaces them lacks
- * it, and no later one of them has it.
+ * Finds the expired chains that hold the last copy of a keyspace: the full backup that replaces
+ * them lacks that keyspace, and so does every later expired chain.
  */
 async function withLastCopies(
   repository: Repository,
@@ -216,12 +220,12 @@ async function unnamed(
   segments: Sizes,
 ): Promise<Set<string>> {
   const names = new Set(segments.keys())
-  // The newest chain usually names all, so that the others need not be read.
+  // Newest first: that chain usually names all segments, so the others need not be read.
   for (const { points } of [...chains].reverse()) {
     if (names.size === 0) break
     const chain = await Chain.load(repository, points[0]!.chain)
     await forEach(points, REQUESTS_MAX, async ({ name, line }) => {
-      // The path also shows a point that the listing lacks.
+      // `pathTo` throws if the listing has missed one of the point's ancestors.
       const point = chain.pathTo(name).at(-1)!
       for await (const file of readSavedFiles(repository, name, point.manifest)) {
         for (const segment of segmentsOf(line, file)) names.delete(segment.name)

@@ -7,13 +7,13 @@ import type { Repository } from './repository'
 import type { WholeObject } from './seal'
 
 /**
- * Large files are saved apart from the chains, in segments under the id of their upload. The stream
- * `uploads` of a point names the segments of the files that the point adds to its chain.
+ * Large files are saved outside the backup chains, as *segments* under the id of their upload. In
+ * each point (backup), the stream `uploads` lists the segments of the files that the point adds.
  *
  * @see docs/internals/formats/backup.md
  */
 
-/** The most content in a segment. Four files are copied at a time, so it is half of a pack. */
+/** Half the size of a pack, because four files are copied at a time. */
 const SEGMENT_BYTES_MAX = 8 * 1024 * 1024
 
 /** Identifies the content of a large file. `upload` and `sha256` are hexadecimal. */
@@ -25,7 +25,7 @@ export interface FileContent {
 }
 
 export interface SavedFile extends FileContent {
-  /** Empty if the file stays in place, is damaged in the cluster, or is not in the cut after all. */
+  /** Empty if the file stays in place, is damaged in the cluster, or was not in the snapshot. */
   readonly segments: readonly Segment[]
   /** Whether the content was left in the bucket in which the cluster keeps its files. */
   readonly isInPlace: boolean
@@ -38,12 +38,12 @@ export function isSaved({ segments, isInPlace }: SavedFile): boolean {
   return segments.length > 0 || isInPlace
 }
 
-/** The content in each segment but the last: a whole number of chunks. */
+/** The bytes of content in each segment but the last: a whole number of chunks. */
 export function segmentBytesOf({ chunkBytes }: FileContent): number {
   return Math.max(1, Math.floor(SEGMENT_BYTES_MAX / chunkBytes)) * chunkBytes
 }
 
-/** A segment is bound to its file, because a client may choose an upload's id, and use it again. */
+/** Binds a segment to its file's hash, because a client may choose an upload id and reuse it. */
 export function segmentObject(
   cluster: string,
   { upload, sha256, chunkBytes }: FileContent,
@@ -86,7 +86,6 @@ export async function* readSavedFiles(
   for await (const { bytes } of readStream(readers)) yield* decodeSavedFiles(bytes, point)
 }
 
-/** Pure. */
 export function encodeSavedFiles(files: readonly SavedFile[]): Buffer {
   return pack(
     files.map(({ upload, sha256, size, chunkBytes, segments, isInPlace }) => [

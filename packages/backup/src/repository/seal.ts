@@ -4,12 +4,12 @@ import { CassioError, crc32 } from '@cassiopeia/protocol'
 import { damaged, WrongKey } from './errors'
 
 /**
- * Compresses, encrypts and authenticates the blocks of objects. Pure.
+ * Seals the blocks of backup objects: compresses, encrypts and authenticates them. Pure.
  *
- * Each object has a key of its own: HKDF of the user's key, a random salt and the object's name.
- * A block's nonce is its offset in the object. So no nonce is used twice with one key, and a block
- * opens only where it was written. Without a user's key the tag is a hash of the same inputs, which
- * finds the same accidents, but no forgery.
+ * Each object has its own key: HKDF of the user's key, a random salt and the object's name. A
+ * block's nonce is its offset in the object. So no nonce is used twice with one key, and a block
+ * can be opened only where it was written. Without a user's key, the authentication tag is a hash
+ * of the same inputs, which detects accidental damage, but not forgery.
  *
  * @see docs/internals/formats/backup.md
  */
@@ -21,9 +21,9 @@ const KEY_BYTES = 32
 const CIPHER = 'aes-256-gcm'
 
 const Method = Object.freeze({ stored: 0, brotli: 1 })
-/** The method, and the size before compression. */
+/** One byte for the compression method, and four for the size before compression. */
 const BLOCK_HEAD_BYTES = 5
-/** The most that a block may expand to. The largest ones are a manifest and a cell of 16 MiB. */
+/** The limit on a decompressed block. The largest blocks are a manifest and a 16 MiB cell. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024
 /** Higher levels would take most of the processor time of a backup. */
 const BROTLI_QUALITY = 1
@@ -49,7 +49,7 @@ export class Seal {
     this.objectKey = derive(key, salt, `object\n${subject}`, KEY_BYTES)
   }
 
-  /** Returns the block that holds `bytes` at this offset of the object. */
+  /** Seals `bytes` into a block that is valid only at this offset of the object. */
   close(bytes: Buffer, offset: number): Buffer {
     const plain = compress(bytes)
     const nonce = nonceAt(offset)
@@ -103,7 +103,7 @@ export function expand(opened: Buffer, name: string): Buffer {
 /** Identifies an object that is read whole. */
 export interface WholeObject {
   readonly name: string
-  /** Further text that the object is bound to. */
+  /** Additional text that is mixed into the object's key, besides its name. */
   readonly context?: string
 }
 

@@ -8,17 +8,17 @@ import { packReaders, readStream } from './packs'
 import type { Repository, Sizes } from './repository'
 import { readSavedFiles, segmentsOf } from './saved-files'
 
-/** Segments that are read at the same time. Each takes up to three times 8 MiB. */
+/** The limit on concurrent reads of segments (parts of large files). Each takes up to 24 MiB. */
 const SEGMENT_READS_MAX = 4
 
 export interface CheckedPoint extends PointName {
-  /** Absent if it cannot be read. */
+  /** Absent if the manifest cannot be read. */
   readonly manifest?: Manifest | undefined
   /** The size of the point's packs in the bucket. */
   readonly packBytes: number
-  /** Why it cannot be restored. The cause may lie in an earlier point of its chain. */
+  /** Why the point cannot be restored. The cause may lie in an earlier point of its chain. */
   readonly problem?: CassioError | undefined
-  /** Absent unless it has files in place, and they were looked for. */
+  /** The result of `CheckOptions.inPlace`. Absent if the point has left no files in place. */
   readonly inPlace?: InPlaceReport | undefined
 }
 
@@ -28,15 +28,15 @@ export interface CheckOptions {
    * last chain the sizes of the copies of files.
    */
   readonly readsAll?: boolean | undefined
-  /** With `readsAll`: looks for the files that were left in place. */
+  /** With `readsAll`: checks the files that were left in the cluster's own bucket. */
   readonly inPlace?: InPlaceCheck | undefined
   readonly onRead?: ((bytes: number) => void) | undefined
 }
 
 /**
- * Yields the points of a line from the oldest, each with what is wrong with it. A point that
- * retention deletes meanwhile is left out.
- * @throws CassioError as the bucket does.
+ * Checks each point (backup) of a line, oldest first, and yields it with its problem, if any. A
+ * point that retention deletes meanwhile is left out.
+ * @throws CassioError the bucket's errors.
  */
 export async function* checkPoints(
   repository: Repository,
@@ -81,7 +81,7 @@ class PointReader {
     private readonly onRead: (bytes: number) => void,
   ) {}
 
-  /** Call it only for points that were listed before its first call. */
+  /** Checks that a point's segments exist. They are listed once, so newer points would fail. */
   async findSegments({ name, line, manifest }: Point): Promise<void> {
     for await (const file of readSavedFiles(this.repository, name, manifest)) {
       this.segments ??= await this.repository.listSegments(line)

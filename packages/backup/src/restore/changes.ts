@@ -8,15 +8,14 @@ export interface Changes {
   readonly keys: Counts
   readonly files: Counts
   readonly users: Counts
-  /** Those besides the default one. Only their settings count here. */
+  /** The keyspaces besides the default one. Only their settings count here, not their keys. */
   readonly keyspaces: Counts
   /** The size of the keys, values and files that are written. */
   bytes: number
-  /** Files that now point to a bucket which has not answered. Their content may be gone. */
+  /** Files whose content is in a bucket that has not answered. The content may be gone. */
   uncheckedFiles: number
-  /** The parts of the point that a restore does not write. */
+  /** The parts of the backup that a restore does not write. */
   readonly leftOut: {
-    /** Keys that have expired. */
     expired: number
     /** Keys that belonged to a lease. */
     leased: number
@@ -26,11 +25,11 @@ export interface Changes {
     files: number
     /** Collections that had lost elements when they were saved. Their keys stay as they are. */
     readonly collections: { readonly keyspace: string; readonly key: string }[]
-    /** Keyspaces whose keys the point lacks. Those that the cluster has keep their keys. */
+    /** Keyspaces whose keys the backup lacks. If the cluster has them, their keys are kept. */
     readonly keyspaces: string[]
     /** Users that a new cluster has already. They keep their passwords and grants. */
     readonly users: string[]
-    /** Keyspaces that keep an SQL schema other than that of the point. */
+    /** Keyspaces that keep an SQL schema other than the backup's. */
     readonly sqlSchemas: string[]
     /** The `gapCount` of the earlier runs of this restore. */
     earlier: number
@@ -45,12 +44,12 @@ export function noChanges(): Changes {
   return { ...counts, bytes: 0, uncheckedFiles: 0, leftOut }
 }
 
-/** Counts the files and collections that have not come back, or may not have. */
+/** Counts the files and collections that were not restored, or may not have been. */
 export function gapCount({ leftOut, uncheckedFiles }: Changes): number {
   return leftOut.files + leftOut.collections.length + leftOut.earlier + uncheckedFiles
 }
 
-/** Whether all data has come back that the saved cluster had. It decides the exit code. */
+/** Whether all data of the saved cluster was restored. This decides the exit code. */
 export function isComplete(changes: Changes): boolean {
   return gapCount(changes) + changes.leftOut.keyspaces.length === 0
 }
@@ -66,7 +65,7 @@ export function replacesAnything({ keys, files, users }: Changes): boolean {
   return [keys, files, users].some(({ changed, deleted }) => changed + deleted > 0)
 }
 
-/** How the keys and files of a point meet those of the cluster. */
+/** How a restore treats the keys and files that the cluster already has. */
 export interface Mode {
   /** Compares and counts, and writes nothing. */
   readonly isDry: boolean
@@ -80,6 +79,6 @@ export interface Mode {
 
 /** A test restores into a node that has neither the secret nor the bucket of the saved cluster. */
 export interface TestRestore {
-  /** Gets the record of the copy of each file in place. The file is not written. */
+  /** Called instead of restoring a file that was left in the bucket, with its objects' record. */
   onFileInPlace(copy: Buffer | undefined): void
 }

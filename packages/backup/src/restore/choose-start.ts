@@ -6,36 +6,36 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * A partial restore is continued for this long. After that, `--at 10m` means another point to the
- * user, and the keys before its position may be gone again.
+ * How long an interrupted partial restore can be continued. After that, the user means another
+ * backup by `--at 10m`, and the keys that were already restored may be gone again.
  */
 const PARTIAL_KEPT_MS = 3_600_000
 /**
- * The position of a full restore is trusted for this long. By then programs may use the cluster,
- * so a later run compares everything again. A job retries within minutes: its later run is a new
- * job, as after an upgrade, which cannot ask and is refused.
+ * How long the saved position of a full restore is trusted. By then programs may be using the
+ * cluster, so a later run compares everything again. A job with `--once` retries within minutes; a
+ * later run must be a new job, as after an upgrade. It cannot ask the user, so it is refused.
  */
 const FULL_KEPT_MS = 2 * 3_600_000
 
 export interface StartFacts {
-  /** The restores that the cluster knows. */
+  /** The cluster's records of earlier and running restores. */
   readonly known: RestoreAnswer
   /** The hash of this run's request. */
   readonly request: string
   readonly isFull: boolean
-  /** Whether the restore is only for a new cluster. */
+  /** `--once`: the restore may run only on a new cluster. */
   readonly isOnce: boolean
   readonly hasData: boolean
 }
 
 export type Start =
-  /** A restore has ended in this cluster, and this one was only for a new cluster. */
+  /** With `--once`: a restore has already ended in this cluster. */
   | { readonly do: 'nothing'; readonly ended: RestoreRecord }
   | { readonly do: 'continue'; readonly record: RestoreRecord }
-  /** Like 'continue', but from the beginning of the record's point. */
+  /** Like 'continue', but starts the record's backup from its beginning. */
   | { readonly do: 'repeat'; readonly record: RestoreRecord }
   | { readonly do: 'begin' }
-  /** Another partial restore is running, and keeps the only record for those. */
+  /** Another partial restore is running, and occupies the only record for partial restores. */
   | { readonly do: 'begin-unrecorded' }
 
 /**

@@ -11,18 +11,18 @@ import type { Target } from './target'
 
 /** Calls that read a key, or decide on it by Paxos, cost the nodes more than blind writes. */
 const COMPARING_CALLS_MAX = 256
-/** A call holds the page of its key. So this many parts may have calls in progress. */
+/** The most parts with calls in progress. Each keeps its page of cells in memory. */
 const OPEN_PARTS_MAX = 32
-/** A file weighs at least this much among the calls in progress, since it takes a transaction. */
+/** The fewest bytes that a file counts for in `InFlightCalls`, since it needs a transaction. */
 const FILE_WEIGHT_MIN = 128 * 1024
-/** An upload has only a few chunks in progress, however large its file is. */
+/** The most bytes that a file counts for: an upload has only a few chunks in progress. */
 const FILE_WEIGHT_MAX = 4 * 1024 * 1024
 
-/** A place in a point's contents. Everything up to it is in the cluster. */
+/** A position in a backup's contents. Everything up to it is in the cluster. */
 export interface Checkpoint {
   /** The position of a part; undefined before the first. */
   readonly after: string | undefined
-  /** The size of the files with chunks up to there. */
+  /** The total size of the chunked files up to that position. */
   readonly fileBytes: number
 }
 
@@ -33,17 +33,17 @@ export interface WriterParts {
   readonly restoreId: string
 }
 
-/** Writes the parts of a point, with many calls in progress, or compares them with the cluster. */
+/** Writes a backup's contents to the cluster, or only compares them, with concurrent calls. */
 export class ContentsWriter {
   readonly files: FileRestorer
-  /** By the keyspace's id in the point. */
+  /** By the keyspace's id in the backup. */
   private readonly keys = new Map<number, KeyRestorer>()
   private readonly inFlight: InFlightCalls
-  /** The parts behind the checkpoint, each with the number of its last call. */
+  /** The parts after the checkpoint, each with the number of its last call. */
   private readonly open: { readonly number: number; readonly checkpoint: Checkpoint }[] = []
   private number = 0
   private share = 0
-  /** The bytes of files in the parts that were taken, and those that have been passed. */
+  /** The bytes of files in all parts given to `take`, and the bytes processed so far. */
   private takenFileBytes: number
   private passedFileBytes: number
 
@@ -116,7 +116,7 @@ export class ContentsWriter {
     this.share = 1
   }
 
-  /** Every point since a loss has the damaged collection, so it must not stop the restore. */
+  /** Skips a damaged collection: every backup since the damage has it, so it must not be fatal. */
   private async takeCollection(part: CollectionPart): Promise<void> {
     try {
       const whole = await part.whole()
@@ -155,7 +155,7 @@ export class ContentsWriter {
     })
   }
 
-  /** Each key occurs once in a point, so calls need not wait for others of the same key. */
+  /** Each key occurs once in a backup, so calls need not wait for others of the same key. */
   private start(bytes: number, call: () => Promise<void>): void {
     this.number += 1
     this.inFlight.start(String(this.number), this.number, bytes, call)

@@ -21,7 +21,7 @@ import type { Change, Mode } from './changes'
 import type { Target } from './target'
 
 /**
- * 'gone': neither the point nor the cluster has the content. 'unchecked': the file points to a
+ * 'gone': neither the backup nor the cluster has the content. 'unchecked': the content is in a
  * bucket that has not answered.
  */
 export type FileOutcome = Change | 'gone' | 'unchecked'
@@ -30,11 +30,11 @@ export type FileOutcome = Change | 'gone' | 'unchecked'
 const FACTS = ['name', 'type', 'references', 'storedAtMs'] as const
 
 /**
- * Restores single files. Their methods make one attempt, which may be repeated.
+ * Restores single files. Each method makes one attempt, which may be repeated.
  *
- * A file with chunks is uploaded as any other. So it gets this cluster's size of chunks, and the
- * sweep removes what a killed restore has left. It never gets the id of its former upload, whose
- * chunks the cluster may still be deleting.
+ * A file with chunks is uploaded like any other. So it gets this cluster's chunk size, and the
+ * nodes' sweep of abandoned uploads cleans up after a killed restore. It never reuses the id of its
+ * former upload, whose chunks the cluster may still be deleting.
  */
 export class FileRestorer {
   private readonly store: FileStore
@@ -43,8 +43,8 @@ export class FileRestorer {
   private isBucketDown = false
 
   /**
-   * @param restoreId The same for all runs of one restore, so that they continue an upload.
-   * @param onBytes Called with the size of each part of a file that was passed.
+   * @param restoreId The same for all runs of one restore, so that they can resume an upload.
+   * @param onBytes Called with the size of each part of a file that was processed.
    */
   constructor(
     private readonly target: Target,
@@ -65,7 +65,7 @@ export class FileRestorer {
     const found = await this.files.find({ hash: 'sha256', digest: sha256 })
     const isSaved = isInline || point.hasFile(record.upload)
     if (found !== undefined && !isSaved) {
-      // The record alone is not the file, and the point cannot mend it.
+      // The backup lacks the content, so check that the cluster has more than the record.
       const isInPlace = point.isInPlace(found.record.upload)
       const state = isInPlace ? await this.probe(found.record) : await this.isIntact(found)
       if (state !== true) return state === false ? 'gone' : 'unchecked'
@@ -81,7 +81,7 @@ export class FileRestorer {
     return found === undefined ? 'added' : 'changed'
   }
 
-  /** Takes back this many uploads of a file; by default all, which deletes it. */
+  /** Removes this many references to a file; by default all, which deletes the file. */
   async remove(sha256: Buffer, uploads = Number.POSITIVE_INFINITY): Promise<void> {
     const key = fileKey(sha256)
     await this.store.change([key], ([found]) => {
@@ -108,7 +108,7 @@ export class FileRestorer {
     }
   }
 
-  /** Stores a small file, or gives an existing one its saved facts. */
+  /** Stores a small file, or resets an existing file's `FACTS` to their saved values. */
   private writeRecord({ sha256, record }: SavedFile): Promise<Change> {
     const [fileAt, aliasAt] = [fileKey(sha256), aliasKey(record.sha1)]
     return this.store.change<Change>([fileAt, aliasAt], ([bytes, alias]) => {
@@ -126,7 +126,7 @@ export class FileRestorer {
     })
   }
 
-  /** @param isDamaged Whether the cluster has the file's record. */
+  /** @param isDamaged Whether the cluster has the file's record, but lacks chunks. */
   private async upload(saved: SavedFile, isDamaged: boolean): Promise<void> {
     const { files, mode } = this
     const { sha256, record } = saved
@@ -143,7 +143,7 @@ export class FileRestorer {
         this.onBytes(chunk.length)
         this.target.retryPolicy.succeeded()
       }
-      // New chunks for a damaged file are no further upload of it.
+      // Repairing a damaged file adds no reference to it.
       const references = isDamaged ? 0 : record.references
       await writer.finish(references, sha256, record.storedAtMs)
     } catch (error) {
@@ -171,14 +171,14 @@ export class FileRestorer {
     if (outcome !== 'linked') return outcome === 'exists' ? 'unchanged' : 'gone'
     const isThere = await this.probe(record)
     if (isThere !== false) return isThere ? 'added' : 'unchecked'
-    // A client may have uploaded the same file meanwhile.
+    // Remove only our references: a client may have uploaded the same file meanwhile.
     await this.remove(sha256, record.references)
     return 'gone'
   }
 
   /**
-   * The cluster that wrote a file's objects may have deleted them, which begins with the first one.
-   * A bucket that does not answer proves nothing, and must not hold up the restore of the keys.
+   * Reads the file's first chunk: if the saved cluster has deleted the file's objects, that one
+   * went first. A bucket that does not answer proves nothing, and must not hold up the restore.
    * @returns whether the content is there; undefined if that is unknown.
    */
   private async probe({ upload }: FileRecord): Promise<boolean | undefined> {

@@ -7,10 +7,10 @@ import {
   type Scheme,
 } from '@cassiopeia/protocol'
 
-/** Finds the replicas of the keyspaces that a restore creates. Pure. */
+/** Chooses the replication settings of the keyspaces that a restore creates. Pure. */
 
 export type Replicas = Pick<KeyspaceSettings, 'replicationFactor' | 'factors' | 'home'>
-/** The name of a datacenter in the cluster, by its name in the point. */
+/** Maps a datacenter's name in the backup to its name in the cluster. */
 export type DatacenterNames = ReadonlyMap<string, string>
 type Cluster = Pick<ClusterMap, 'scheme'> & {
   readonly members: readonly { readonly datacenter: string }[]
@@ -25,12 +25,12 @@ export interface ReplicaFit {
 }
 
 /**
- * Gives each keyspace its saved replicas, or else the nearest that the cluster can have:
+ * Gives each keyspace its saved replication, or else the nearest that the cluster can have. A
+ * *home* is a datacenter whose replicas decide on QUORUM.
  *
- * - no more replicas than there are nodes;
- * - without datacenters, as many as its largest home had;
- * - a datacenter that the cluster lacks becomes one that the point lacks, homes first. If none is
- *   left, its replicas are dropped.
+ * - There are never more replicas than nodes.
+ * - In a cluster without datacenters, a keyspace gets as many replicas as its largest home had.
+ * - A missing datacenter maps to one that is not in the backup, homes first, or else is dropped.
  */
 export function fitReplicas(
   keyspaces: readonly Saved[],
@@ -79,7 +79,7 @@ export function checkReplicas(
   throw new CassioError('CASSIO_REFUSED', 'this cluster lacks the nodes for --rf', { advice })
 }
 
-/** @throws CassioError CASSIO_INVALID for a name that the point or the cluster lacks. */
+/** @throws CassioError CASSIO_INVALID for a name that the backup or the cluster lacks. */
 export function checkNames(
   given: DatacenterNames,
   saved: readonly Saved[],
@@ -97,7 +97,7 @@ export function checkNames(
   }
 }
 
-/** Adds to `given` a name for each datacenter that the cluster lacks, while there are any. */
+/** Extends `given`: maps each datacenter that the cluster lacks to an unused one, if any. */
 function guessNames(saved: readonly Saved[], cluster: Cluster, given: DatacenterNames) {
   const present = homesFirst(cluster.scheme ?? [])
   const open = savedNames(saved).filter((name) => !given.has(name))
@@ -137,7 +137,7 @@ function sizesOf(cluster: Cluster): [datacenter: string, nodes: number][] {
   return (cluster.scheme ?? []).map(({ datacenter }) => [datacenter, nodesIn(cluster, datacenter)])
 }
 
-/** With datacenters, a single number holds for each of them. */
+/** The highest single factor. With datacenters, that factor applies to each of them. */
 function factorMax(cluster: Cluster): number {
   return Math.min(cluster.members.length, ...sizesOf(cluster).map(([, nodes]) => nodes))
 }

@@ -25,24 +25,24 @@ const STAGINGS_MAX = 3
 
 interface Comparison {
   readonly change: Change
-  /** Set if the key counts as missing, because it has only the mark of a deleted row. */
+  /** Set if the key counts as missing, because its value only marks a deleted SQL row. */
   readonly ifStamp?: string
 }
 
 /**
- * Restores single keys of one keyspace. A key that is as in the point is not written again, so it
- * keeps its stamp and wakes no watch. With `onlyMissing` the write itself has the condition: the
- * read before it only saves a round of Paxos. All other changes pass the `LeaseGuard`.
+ * Restores single keys of one keyspace. A key that equals the backup is not written again, so it
+ * keeps its stamp and wakes no watch. With `onlyMissing` the write itself is conditional; the read
+ * before it only saves a round of Paxos. All other changes go through the `LeaseGuard`.
  */
 export class KeyRestorer {
-  /** The options of a write without expiry. They keep a keyspace's time to live from applying. */
+  /** The options of a write without expiry. They override the keyspace's time to live. */
   private readonly plain: WriteOptions
 
   constructor(
     private readonly target: Target,
     private readonly destination: Pick<Destination, 'client' | 'fences' | 'guard'>,
     private readonly mode: Mode,
-    /** Called if `onlyMissing` keeps an SQL schema that is not that of the point. */
+    /** Called if `onlyMissing` keeps an SQL schema that differs from the backup's. */
     private readonly onOtherSchema: () => void,
   ) {
     this.plain = Object.freeze({ ...target.request, ...expiryOf(undefined) })
@@ -63,7 +63,7 @@ export class KeyRestorer {
     return receipt.applied === false ? 'unchanged' : change
   }
 
-  /** Builds a new generation page by page, which then replaces the key's value atomically. */
+  /** Stages a large collection page by page, and then replaces the key's value atomically. */
   async restorePages(saved: CollectionPart): Promise<KeyOutcome> {
     const { target, mode } = this
     const change = mode.isBlind ? 'added' : await this.comparePages(saved)
@@ -79,7 +79,7 @@ export class KeyRestorer {
     throw new CassioError('CASSIO_REFUSED', message, { advice })
   }
 
-  /** The commit fails if the key has changed since it was found to belong to no lease. */
+  /** The commit is 'superseded' if the key has changed since it was checked for a lease. */
   private async stage(saved: CollectionPart): Promise<'committed' | 'superseded' | 'held'> {
     const { target } = this
     const { client, guard } = this.destination
@@ -181,7 +181,7 @@ export class KeyRestorer {
     return digest.equals(found.digest) ? 'unchanged' : 'changed'
   }
 
-  /** @returns false if the mark has expired, or a writer has replaced it. */
+  /** Overwrites the mark of a deleted SQL row. @returns false if the mark is no longer there. */
   private async replaceMark(saved: KeyFacts, value: StoredValue, ifStamp: string) {
     const { client } = this.destination
     const { request } = this.target
@@ -197,7 +197,7 @@ export class KeyRestorer {
     return 'unchanged'
   }
 
-  /** A higher fence would take the key from its lease. */
+  /** Raises the key's fence, unless a lease holds it: the lease would lose the key. */
   private async raiseFence({ key, fence, stamp }: KeyFacts): Promise<void> {
     const { fences, guard } = this.destination
     if (fence === undefined || fences === undefined) return
@@ -230,7 +230,7 @@ function isSame(found: Entry, { kind, bytes }: StoredValue, expiresAtMs?: number
   return value.kind === kind && found.expiresAtMs === expiresAtMs && value.bytes.equals(bytes)
 }
 
-/** A collection that has lost elements cannot be read, and is what a restore is needed for. */
+/** For `catch`. A damaged collection cannot be read, but the restore must go on and repair it. */
 function ifDamaged(error: unknown): 'damaged' {
   if ((error as CassioError).code === 'CASSIO_CORRUPT') return 'damaged'
   throw error

@@ -15,45 +15,43 @@ import { addSessions, LEASE_RECORDS, type Sessions } from '../contents/sessions'
 import type { Target } from './target'
 
 /**
- * Keeps a restore away from the keys that leases hold in one keyspace, also from those that they
- * take meanwhile. A change is made in the first of these ways that succeeds:
+ * Keeps a restore from overwriting the keys that leases hold in one keyspace, including keys that
+ * they take during the restore. A change is made in the first of these ways that succeeds:
  *
  * 1. As a plain write with an early stamp. The guard asks for a time that all nodes have passed,
- *    and then reads which keys the leases list. A lease lists a key before it stamps its first
+ *    and then reads the leases' lists of keys. A lease lists a key before it stamps its first
  *    write. So if the key is not listed, any write of a lease has a later stamp, and wins. This
- *    fails if the key has changed since that time, or if repair has passed it. Only root can read
- *    the lists.
+ *    fails if the key has changed since that time, or if repair no longer admits so old a stamp.
+ *    Only root can read the lists.
  * 2. As an atomic operation with the condition `unlessLeased`. It costs a round of Paxos.
- * 3. Below `FeatureLevel.leaseOwners`, as a plain write after a new look at the lists. A lease can
- *    still take the key between the two.
+ * 3. Below `FeatureLevel.leaseOwners`, as a plain write after reading the lists again. A lease can
+ *    still take the key between the read and the write.
  *
  * Every method makes one attempt, which may be repeated.
  */
 
-/** The early stamp is this much older still, for a node with a slow clock that did not answer. */
+/** A margin that is subtracted from the early stamp, for a silent node with a slow clock. */
 const EARLY_MS = 5_000
 /** The lists are read again after this time. That takes a scan of all partitions. */
 const LISTS_MS = 30_000
-/** They are read again after this time if an early stamp was refused as too old. */
+/** Replaces `LISTS_MS` after an early stamp was refused as too old. */
 const LISTS_MS_MIN = 2_000
 const NO_SESSIONS: readonly Moment[] = Object.freeze([])
 
 interface Lists {
   /** When the reading began, by the monotonic clock. */
   readonly beganMs: number
-  /** Leases write the keys that are not listed only with stamps after this time. */
+  /** The early stamp. If a lease writes a key that is not listed here, its stamp is later. */
   readonly timestamp: number
-  /** The fences of the sessions that list a key, by the key as latin1. */
+  /** Maps each key (as latin1) to the fences of the lease sessions that list it. */
   readonly sessions: ReadonlyMap<string, readonly Moment[]>
 }
 
-/** The ways to make one change. */
+/** The three ways to make one change, as numbered at the top of this file. */
 export interface GuardedChange {
-  /** Way 1. Undefined if the change cannot be a plain write. */
+  /** Undefined if the change cannot be a plain write. */
   readonly early: ((options: Pick<WriteOptions, 'timestamp'>) => Promise<WriteReceipt>) | undefined
-  /** Way 2. */
   atomic(when: Pick<SerialCondition, 'unlessLeased'>): Promise<SerialAnswer>
-  /** Way 3. */
   unguarded(): Promise<unknown>
 }
 
@@ -61,11 +59,10 @@ export interface KeyOwnership {
   readonly isLeased: boolean
   /** The key is known to have no value. */
   readonly isMissing: boolean
-  /** The stamp of the key's last change, if it is not leased. Undefined below the level. */
+  /** The stamp of the key's last change. Undefined if leased, or below `leaseOwners`. */
   readonly stamp?: string | undefined
 }
 
-/** See the top of this file. */
 export class LeaseGuard {
   private lists: Promise<Lists> | undefined
   private listsMs = LISTS_MS
@@ -106,13 +103,13 @@ export class LeaseGuard {
     })
   }
 
-  /** For counting: it asks only about listed keys, so it misses those that were taken just now. */
+  /** Only for counting: it checks only listed keys, so it misses keys that were just leased. */
   async isLeased(key: Buffer): Promise<boolean> {
     const isListed = sessionsOf(await this.recentLists(), key).length > 0
     return isListed && (await this.inspect(key)).isLeased
   }
 
-  /** Below the level, every listed key that has a value counts as leased. */
+  /** Below `FeatureLevel.leaseOwners`, every listed key that has a value counts as leased. */
   async inspect(key: Buffer): Promise<KeyOwnership> {
     const unlessLeased = sessionsOf(await this.recentLists(), key)
     if (!this.hasOwners) {
@@ -132,14 +129,14 @@ export class LeaseGuard {
   }
 
   /**
-   * Atomic operations see and change only the home. A read at EACH_QUORUM repairs the replicas, so
-   * it brings the writes of other datacenters there, and the home's decisions to them.
+   * Atomic operations involve only the home datacenters. A read at EACH_QUORUM repairs the
+   * replicas, so it brings other datacenters' writes to the home, and the home's decisions to them.
    */
   private async syncDatacenters(key: Buffer): Promise<void> {
     if (this.target.request.consistency === 'EACH_QUORUM') await this.hasValue(key)
   }
 
-  /** A collection that has lost elements cannot be read, but a restore must be able to mend it. */
+  /** A damaged collection cannot be read. It counts as a value, so the restore can repair it. */
   private hasValue(key: Buffer): Promise<boolean> {
     return this.client.has(key, this.target.request).catch((error: CassioError) => {
       if (error.code !== 'CASSIO_CORRUPT') throw error
@@ -161,7 +158,7 @@ export class LeaseGuard {
     return this.listsSince(this.nowMs() - this.listsMs)
   }
 
-  /** Returns lists whose reading began at this time or later. Callers share each reading. */
+  /** Returns lists whose read began at `sinceMs` or later. Concurrent callers share a read. */
   private async listsSince(sinceMs: number): Promise<Lists | undefined> {
     if (!this.readsLists) return undefined
     for (;;) {

@@ -3,39 +3,39 @@ import { CassioError, DEFAULT_KEYSPACE, hasHashTags, type Keyspace } from '@cass
 import type { Moment } from '../cells/cell-source'
 import type { DatacenterNames, Replicas } from './fit-replicas'
 
-/** Decides where the keyspaces of a point go. Pure. */
+/** Decides into which keyspace of the cluster each keyspace of a backup is restored. Pure. */
 
 export interface KeyspaceChoice {
   /** Restores only the keyspace with this name, and no users. */
   readonly keyspace?: string | undefined
-  /** Another name for that keyspace in the cluster. */
+  /** Restores `keyspace` under this name instead. */
   readonly as?: string | undefined
-  /** The replicas of the keyspaces that are created. Default: the saved ones. */
+  /** The replication of the keyspaces that the restore creates. Default: as saved. */
   readonly replicas?: Replicas | undefined
-  /** The names that the point's datacenters have in the cluster, where they differ. */
+  /** The names that the backup's datacenters have in the cluster, where they differ. */
   readonly datacenterNames?: DatacenterNames | undefined
 }
 
-/** A keyspace of the point, and its name in the cluster. */
+/** A keyspace of the backup, and its name in the cluster. */
 export interface Route {
-  /** Undefined for the point's default keyspace. */
+  /** Undefined for the backup's default keyspace. */
   readonly saved: Keyspace | undefined
   readonly name: string
-  /** Set if the point has only its settings. */
+  /** Set if the backup has only the keyspace's settings, and none of its keys. */
   readonly isLacking?: boolean
 }
 
-/** The keyspaces into which a run writes. */
+/** Identifies the keyspaces into which a run writes. It is saved with the run's position. */
 export interface KeyspacesMark {
-  /** A hash of their ids. The position does not hold for others with the same names. */
+  /** A hash of their ids. If a keyspace was recreated since, the saved position is void. */
   readonly ids: string
-  /** The numbers, in the point, of those that the restore has created. */
+  /** The numbers, in the backup, of the keyspaces that the restore has created. */
   readonly created: readonly number[]
 }
 
 /**
  * @returns undefined for the default keyspace.
- * @throws CassioError CASSIO_NO_KEYSPACE, which lists the point's keyspaces.
+ * @throws CassioError CASSIO_NO_KEYSPACE, which lists the backup's keyspaces.
  */
 export function savedKeyspace(point: Moment, name: string): Keyspace | undefined {
   const { keyspaces = [], only = name } = point

@@ -1,21 +1,24 @@
 import type { Lineage } from '../cells/cell-source'
 
-/** Says which line a restore probably means, where the address has several. Pure. */
+/**
+ * Guesses which *line* a restore means if the repository has several. A line is one cluster's
+ * series of *points* (backups). *Twins*, such as clones, share a cluster id but not a line. Pure.
+ */
 
-/** A given-up twin is passed over if it ends at most this long after the survivor's last point. */
+/** An abandoned twin is ignored if its backups end at most this long after the survivor's. */
 const STALE_LEAD_MS_MAX = 86_400_000
 
 export interface LineFacts {
   readonly line: string
-  /** The value of `--cluster` that chooses it. */
+  /** The value of `--cluster` that chooses this line. */
   readonly label: string
   readonly clusterId: string
   /** The times of its oldest chain and of its latest point. */
   readonly fromMs: number
   readonly untilMs: number
-  /** That of its latest point. */
+  /** The nodes and members at the line's latest point. */
   readonly lineage?: Lineage | undefined
-  /** Whether it has a point at the time that was asked for. The fields below describe it. */
+  /** Whether the line has a point at the requested time. The fields below describe that point. */
   readonly hasPoint: boolean
   /** Undefined if the point cannot be opened. */
   readonly bytes?: number | undefined
@@ -23,16 +26,15 @@ export interface LineFacts {
   readonly isEmpty: boolean
 }
 
-/** The cluster into which the point is restored. */
 export interface TargetFacts {
   readonly clusterId: string
-  /** Whether a full restore has ended there. */
+  /** Whether a full restore has already ended in the target cluster. */
   readonly wasRestored: boolean
 }
 
 /**
- * Whether a twin has removed all nodes of this line, as after the loss of a datacenter. The removed
- * side still takes the other for its members.
+ * Whether a twin has removed all nodes of this line, as after the loss of a datacenter. The removal
+ * is one-sided: the removed side still lists the twin's nodes as members.
  */
 export function isGivenUp(facts: LineFacts, lines: readonly LineFacts[]): boolean {
   const hasRemoved = ({ lineage: a }: LineFacts, { lineage: b }: LineFacts) =>
@@ -44,17 +46,18 @@ export function isGivenUp(facts: LineFacts, lines: readonly LineFacts[]): boolea
 }
 
 /**
- * A wrong proposal that a job accepts restores the wrong data, so there is none in case of doubt:
- * for clusters that ran side by side, for twins of equal standing, and for a cluster that has data
- * of its own without having been restored. A drill that gives up the home in a clone looks like the
- * real loss, so there is also none if the side that was given up has gone on for much longer.
+ * Returns the line to propose, or undefined in case of doubt: an unattended job that accepts a
+ * wrong proposal restores the wrong data. There is doubt if clusters ran side by side, if neither
+ * twin has removed the other, or if the target has its own data without having been restored. There
+ * is also doubt if the removed twin has gone on for much longer, since a failover drill in a clone
+ * looks like the real loss of a datacenter.
  */
 export function proposeLine(
   lines: readonly LineFacts[],
   target: TargetFacts | undefined,
 ): LineFacts | undefined {
   const isOwn = ({ clusterId }: LineFacts) => clusterId === target?.clusterId
-  // A cluster that has taken over from the others means its own past.
+  // A cluster that was restored earlier has replaced the others, so it means its own backups.
   const meant = target?.wasRestored && lines.some(isOwn) ? lines.filter(isOwn) : lines
   const [last, ...earlier] = meant
     .filter((each) => each.hasPoint && !each.isEmpty && !isGivenUp(each, lines))

@@ -19,7 +19,7 @@ import { type LineFacts, proposeLine, type TargetFacts } from './propose-line'
 import type { RestoreSource } from './restore'
 import type { LabeledPoint, Proposal } from './restore-plan'
 
-/** A larger point counts as having data, and is not read to find that out. */
+/** A larger point (backup) is assumed to have data, and is not read to find that out. */
 const EMPTY_BYTES_MAX = 4 * 1024 * 1024
 
 export interface SourceOptions {
@@ -30,15 +30,15 @@ export interface SourceOptions {
   readonly atMs?: number | undefined
   /** See `RestoreSource`. */
   readonly choice: string
-  /** Passes over the target's own lines, unless `cluster` names them. */
+  /** Ignores the target cluster's own backups, unless `cluster` names them. */
   readonly skipsOwn?: boolean | undefined
-  /** Leaves no `ReaderMark`. */
+  /** Writes no `ReaderMark` to the repository. */
   readonly isReadOnly?: boolean | undefined
-  /** Decides between lines of which none can be proposed. */
+  /** Asked to choose if there are several lines (clusters' backups), and none is obvious. */
   chooseLine(lines: readonly LineFacts[]): Promise<LineFacts>
 }
 
-/** Finds the point that the user means, and keeps retention away from it. */
+/** Finds the point that the user means, and protects it from deletion by retention. */
 export class RepositorySource implements RestoreSource {
   readonly address: string
   readonly choice: string
@@ -56,7 +56,7 @@ export class RepositorySource implements RestoreSource {
     this.choice = options.choice
   }
 
-  /** Why retention may delete the point while it is read. */
+  /** Why the point could not be protected, so that retention may delete it while it is read. */
   get markProblem(): CassioError | undefined {
     return this.mark?.problem
   }
@@ -79,8 +79,8 @@ export class RepositorySource implements RestoreSource {
   }
 
   /**
-   * Returns the last point that does not need the pack whose bytes were found to be wrong.
-   * Undefined if there is none, or if the error is another one.
+   * If `error` reports a damaged object, returns the last earlier point that does not need that
+   * object. Undefined if there is no such point, or for any other error.
    */
   async pointWithout(error: unknown): Promise<LabeledPoint | undefined> {
     const { opened, repository, options } = this
@@ -106,12 +106,12 @@ export class RepositorySource implements RestoreSource {
     else await this.mark?.remove()
   }
 
-  /** Advice must name the line: by the next command, the target may have begun one of its own. */
+  /** Adds the `--cluster` value for advice, as the target may soon have backups here too. */
   private async labeled(point: PointName | undefined): Promise<LabeledPoint | undefined> {
     return point && { ...point, label: labelOf(point.line, await this.repository.lines(), 8) }
   }
 
-  /** The mark comes first, so that a point which opens is protected. */
+  /** Writes the `ReaderMark` first, so that retention cannot delete a point that has opened. */
   private async openMarked(name: PointName): Promise<SavedPoint> {
     const { repository } = this
     const { ports, scratch, isReadOnly } = this.options
@@ -177,7 +177,7 @@ export class RepositorySource implements RestoreSource {
   }
 }
 
-/** Even a new cluster has cells, such as those of the backup's own lock. */
+/** Looks for user data, since even a new cluster has cells, such as the backup's own lock. */
 async function isPointEmpty(point: SavedPoint, scratch: Scratch): Promise<boolean> {
   if (point.bytes > EMPTY_BYTES_MAX || point.lacking !== undefined) return false
   for await (const part of readContents(point, scratch, { nowMs: point.takenAtMs })) {

@@ -10,7 +10,7 @@ import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { SavedNames } from './saved-names'
 import { onlyRestored, type Target } from './target'
 
-/** The deletion of a file takes transactions, and deletes its chunks side by side. */
+/** Concurrent file deletions. Few, as each needs transactions and deletes chunks in parallel. */
 const FILE_REMOVALS_MAX = 16
 
 export interface PassParts {
@@ -24,11 +24,11 @@ export interface PassParts {
   readonly nowMs: number
   /** Where the pass begins. */
   readonly start: Position
-  /** The names of the point, if the keys and files that it lacks are to be deleted. */
+  /** The backup's keys and files. Set if the cluster's other keys and files are to be deleted. */
   readonly names: SavedNames | undefined
 }
 
-/** One pass over a point: it writes what differs, and then deletes. A dry pass only counts. */
+/** One pass over a backup: writes what differs, then deletes the rest. A dry pass only counts. */
 export class RestorePass {
   readonly changes: Changes = noChanges()
   private readonly writer: ContentsWriter
@@ -57,7 +57,7 @@ export class RestorePass {
     const [first, ...others] = keyspaces.all.keys()
     const keyspaceId = others.length === 0 ? first : undefined
     const options = { nowMs, prefix, keyspaceId, withoutFiles: !withFiles }
-    // The dry pass collects the names for both. It needs all, wherever the restore continues.
+    // The dry pass collects the names for both passes. It needs all, even if the restore resumes.
     const collecting = mode.isDry ? names : undefined
     const { after } = start
     if (collecting !== undefined && after !== undefined) {
@@ -75,7 +75,7 @@ export class RestorePass {
     if (names !== undefined) await this.deleteOthers(names)
   }
 
-  /** It comes last, so that a point which turns out to be damaged has deleted nothing. */
+  /** Deletes what the backup lacks. It runs last, so that a damaged backup deletes nothing. */
   private async deleteOthers(names: SavedNames): Promise<void> {
     const { target, prefix, keyspaces, withFiles } = this.parts
     const { isDry } = this.mode

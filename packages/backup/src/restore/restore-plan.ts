@@ -5,14 +5,14 @@ import type { ReplicaFit } from './fit-replicas'
 import type { LineFacts } from './propose-line'
 
 /**
- * All that a restore needs to know from its user. Each open question gets a proposal, and the
- * planning goes on with that, so the user decides once. Pure.
+ * The questions that a restore has for its user. Each gets a proposed answer, with which the
+ * planning goes on, so that the user decides only once. Pure.
  */
 
 export type Proposal =
-  /** The address has several lines. */
+  /** The repository has the backups of several clusters, or lines. */
   | { readonly about: 'line'; readonly lines: readonly LineFacts[]; readonly proposed: LineFacts }
-  /** The last point up to the given time may be from after it: the runner's clock says so. */
+  /** By the backup process's clock, the chosen point (backup) is from after the requested time. */
   | {
       readonly about: 'time'
       readonly doubted: PointName
@@ -26,7 +26,7 @@ export type Proposal =
       readonly damage: CassioError
       readonly proposed: PointName
     }
-  /** The point lacks keyspaces that earlier ones have. The proposal is to restore the rest. */
+  /** The point lacks keyspaces that earlier points have. The proposal is to restore the rest. */
   | { readonly about: 'lacking'; readonly keyspaces: readonly LackingKeyspace[] }
   /** The cluster cannot have the saved replicas of these keyspaces. */
   | { readonly about: 'replicas'; readonly fits: readonly ReplicaFit[] }
@@ -38,7 +38,7 @@ export interface LabeledPoint extends PointName {
 
 export interface LackingKeyspace {
   readonly name: string
-  /** The last point that has it. */
+  /** The last point that has the keyspace. */
   readonly earlier: LabeledPoint
 }
 
@@ -49,7 +49,7 @@ export interface RestorePlan {
 }
 
 /**
- * Runs all checks, so that the user need not find their refusals one attempt at a time.
+ * Runs all checks, so that the user learns of all refusals in one attempt.
  * @throws CassioError with the code of the first refusal, and the texts of all.
  */
 export function checkAll(checks: readonly (() => void)[]): void {

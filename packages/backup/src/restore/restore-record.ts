@@ -32,7 +32,7 @@ export function formatPosition(position: Position): string {
   const { restoreId, isBlind, fileBytes, after = null, keyspaces, gaps } = position
   const rest = [after, keyspaces?.ids ?? null, keyspaces?.created ?? null, gaps || null]
   while (rest.at(-1) === null) rest.pop()
-  // Version 0.4.0 takes no null for the list.
+  // Version 0.4.0 does not accept null for the list `created`.
   if (rest.length > 2) rest[2] ??= []
   return JSON.stringify([restoreId, isBlind, fileBytes, ...rest])
 }
@@ -66,14 +66,14 @@ export function sendReport(target: Target, report: RestoreReport): Promise<Resto
 }
 
 /**
- * Keeps the progress of one run in the cluster map. A report that fails costs only work that the
- * next run repeats. A report that is refused ends the run, because another one has taken over.
+ * Saves the progress of one run in the cluster map. A failed report only means that the next run
+ * repeats some work. A refused report ends this run, because another run has taken over.
  */
 export class ProgressReporter {
   private timer: Timer | undefined
   private isClosed = false
 
-  /** @param position The one with which the run has begun. */
+  /** @param position The position at which the run has begun. */
   constructor(
     private readonly target: Target,
     private readonly run: string,
@@ -84,12 +84,12 @@ export class ProgressReporter {
     this.schedule()
   }
 
-  /** Reports now, also after the target has ended. It never rejects. */
+  /** Reports now, even after `target.end`. It never rejects. */
   async report(timeoutMs: number = RESTORE_REPORT_MS): Promise<void> {
     const { target, run } = this
     const { position, done } = this.read()
     const text = formatPosition(position)
-    // A position has a key, which may be too long for the map. The next part will have another.
+    // A position contains a key, which may be too long for the map. Then keep the previous one.
     if (text.length <= BACKUP_TEXT_LENGTH_MAX) this.position = text
     const report: RestoreReport = { action: 'progress', run, done, position: this.position }
     try {

@@ -47,21 +47,22 @@ import { accessOf, countUsers, grantCreated, knownUsers, restoreUsers } from './
 import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './target'
 
 /**
- * Restores a point by ordinary writes with new stamps, so the target's size does not matter.
+ * Restores a point (one backup) with ordinary writes and new stamps, so the target cluster may have
+ * any size. The cluster map keeps a *record* of the restore, from which a later run can continue.
  *
- * 1. `choose-start` decides by the cluster's record whether an earlier run is continued.
+ * 1. `choose-start` decides from that record whether to continue an earlier run.
  * 2. `repository-source` finds the point, and `checks` refuses what would fail halfway.
  * 3. Unless the cluster is empty, a dry `restore-pass` counts the changes. The user confirms them,
  *    together with the proposals of the `restore-plan`.
- * 4. `restored-keyspaces` creates the missing keyspaces. The run takes the record over, and
- *    `restore-record` reports its position from then on.
+ * 4. `restored-keyspaces` creates the missing keyspaces. The run takes the record over, and from
+ *    then on `restore-record` saves the run's position in it.
  * 5. A second pass writes (`contents-writer`), and deletes what the point lacks (`saved-names`).
- * 6. The keyspaces get their quotas, and `saved-users` sets the users. They come last, so their
- *    programs never meet half the data.
+ * 6. The keyspaces get their quotas, and `saved-users` restores the users. Users come last, so that
+ *    their programs never see half the data.
  * 7. The record is marked as ended.
  *
- * Each step may be repeated, and a position is reported only when all before it was acknowledged
- * at QUORUM, with datacenters at EACH_QUORUM. So a run may be killed at any moment.
+ * Each step may be repeated, and a position is saved only when all writes before it were
+ * acknowledged at QUORUM (with datacenters, EACH_QUORUM). So a run may be killed at any moment.
  *
  * @see docs/internals/backups.md
  */
@@ -69,13 +70,13 @@ import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './t
 export interface RestoreSource {
   /** The repository's address. */
   readonly address: string
-  /** The user's words for the point. The same words continue an unfinished restore. */
+  /** How the user has specified the point. The same text continues an unfinished restore. */
   readonly choice: string
   /** Opens the point with this name, or else the one that the user has chosen. */
   open(name: string | undefined, target?: TargetFacts): Promise<SavedPoint>
   /** The choices that `open` has made, and that the user has yet to accept. */
   readonly proposals?: readonly Proposal[]
-  /** Returns the last earlier point that has a keyspace which the open one lacks. */
+  /** Returns the last earlier point that has `keyspace`, which the open point lacks. */
   pointWith?(keyspace: string): Promise<LabeledPoint | undefined>
 }
 
@@ -84,7 +85,7 @@ export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isH
   readonly scratch: Scratch
   /** Restores only these keys of `keyspace` or the default one, and neither files nor users. */
   readonly prefix?: Buffer | undefined
-  /** Changes and deletes nothing. */
+  /** Only adds what is missing; changes and deletes nothing. */
   readonly onlyMissing?: boolean | undefined
   /** Restores only into a new cluster, and does nothing if that was done before. */
   readonly isOnce?: boolean | undefined
@@ -110,21 +111,21 @@ export type RestoreResult =
   | {
       readonly outcome: 'done-before'
       readonly record: RestoreRecord
-      /** Whether that restore has brought all data back. */
+      /** Whether that earlier restore has restored all data. */
       readonly wasComplete: boolean
     }
   | {
       readonly outcome: 'restored' | 'planned' | 'declined'
       readonly point: SavedPoint
-      /** If the outcome is 'restored', those of this run. Otherwise those that it would make. */
+      /** What this run has changed or, unless the outcome is 'restored', would change. */
       readonly changes: Changes
       /** Whether the cluster that was backed up required TLS. A restore does not set that. */
       readonly requiredTls: boolean
     }
 
-/** After a failure, the last position is sent within this time or not at all. */
+/** The timeout for saving the last position after a failure. */
 const LAST_REPORT_MS = 2_000
-/** The owners of this many keys are looked up together, to find one that counts as data. */
+/** How many keys are checked for a lease at a time, in the search for one that counts as data. */
 const INSPECTED_KEYS_MAX = 128
 const NO_PREFIX = Buffer.alloc(0)
 
@@ -188,7 +189,7 @@ class RestoreRun {
     const caller = await this.askCaller()
     const { permissions } = caller
     if (withFiles || only?.as === DEFAULT_KEYSPACE) checkGrants(caller, prefix)
-    // A user with only a prefix cannot keep a record. Its restore is repeated instead of continued.
+    // A user limited to a prefix cannot keep a record, so such a restore always starts over.
     const known =
       permissions.write.isAll && permissions.read.isAll
         ? await sendReport(target, { action: 'read' })
@@ -255,8 +256,8 @@ class RestoreRun {
       nowMs: await target.passedMs(),
       start: position,
     }
-    // Users that were added to a new cluster are meant as they are, such as that of its backups.
-    // The point's own cluster is not new, also if it has lost all its data.
+    // A new cluster keeps the users that were added to it, such as the user for its backups. The
+    // point's own cluster does not count as new, even if it has lost all its data.
     const isNew = isOnce || point.clusterId !== map.clusterId
     const keepsUsers = onlyMissing || (isNew && (isBlind || earlier?.isBlind === true))
     const userCounts = withUsers ? await countUsers(target, point, keepsUsers) : undefined
@@ -268,13 +269,13 @@ class RestoreRun {
       Object.assign(plan.keyspaces, keyspaces.counts)
       if (options.isDryRun) return { outcome: 'planned', changes: plan, ...facts }
     }
-    // A restore that was begun before adds the rest of its point without a further question.
+    // A continued restore asks again only if it would replace or delete something.
     const matters = record === undefined ? changesAnything : replacesAnything
     const changes = plan && (!isBlind || changesUsers) && matters(plan) ? plan : undefined
     if ((changes || proposals.length > 0) && !(await options.confirm({ proposals, changes }))) {
       return { outcome: 'declined', changes: plan ?? noChanges(), ...facts }
     }
-    // New tokens must also exceed those whose holders had not written yet.
+    // New fencing tokens must also exceed those that were issued, but not yet written to a key.
     const [{ fences }] = [...keyspaces.all.values()] as [Destination]
     await target.retried(async () => fences?.passTime(point.takenAtMs))
     await keyspaces.create()
@@ -303,7 +304,10 @@ class RestoreRun {
     return { outcome: 'restored', changes: pass.changes, ...facts }
   }
 
-  /** Nodes often die one by one, so the last point before a disaster may be an incomplete one. */
+  /**
+   * Finds earlier points that have the keyspaces which this point lacks. Nodes often die one by
+   * one, so the last point before a disaster may be incomplete.
+   */
   private async findLacking(keyspaces: RestoredKeyspaces): Promise<LackingKeyspace[]> {
     const found: LackingKeyspace[] = []
     for (const { name, isLacking } of keyspaces.all.values()) {
@@ -334,7 +338,7 @@ class RestoreRun {
     return false
   }
 
-  /** For root, the keys of leases do not count. */
+  /** Whether the keyspace has a key. For root, keys that leases hold do not count. */
   private async findKeyIn(client: CassioClient, isRoot: boolean): Promise<boolean> {
     const { target } = this
     const guard = new LeaseGuard(target, client, isRoot)
@@ -370,7 +374,7 @@ class RestoreRun {
     const { isBlind } = start
     const checksSpace = options.ignoresSpace !== true && permissions.has('metrics')
     const status = checksSpace ? await target.retried(() => target.client.status()) : undefined
-    // The figures of a point include the versions that its increments have replaced.
+    // These are upper bounds: they include versions that later increments have replaced.
     const fits =
       point.valueBytesMax <= target.control.valueBytesMax &&
       (status === undefined || lackOfSpace(status, point.bytes) === undefined)
@@ -405,7 +409,7 @@ class RestoreRun {
       done: doneBefore,
       position,
     })
-    // A resumed pass first reads over what is done.
+    // A resumed pass first skips what is done, so keep the progress from going backwards.
     const read = () => ({ ...pass.progress, done: Math.max(doneBefore, pass.progress.done) })
     const reporter = new ProgressReporter(target, run, position, read, this.options.reportEveryMs)
     try {
@@ -417,7 +421,7 @@ class RestoreRun {
       throw error
     }
     reporter.close()
-    // A job that runs again must not take an incomplete restore for a success.
+    // Record the gaps, so that a repeated job does not take an incomplete restore for a success.
     const { restoreId, isBlind, gaps: count = 0 } = pass.progress.position
     const gaps = count + pass.changes.leftOut.keyspaces.length
     const last = { restoreId, isBlind, fileBytes: 0, after: undefined, gaps }

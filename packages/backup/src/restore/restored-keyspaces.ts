@@ -17,16 +17,16 @@ import { LeaseGuard } from './lease-guard'
 import { creationOf, type KeyspaceChoice, type KeyspacesMark, type Route } from './plan-keyspaces'
 import type { Target } from './target'
 
-/** The keyspace of the cluster into which one of the point is restored. */
+/** The keyspace of the cluster into which a keyspace of the backup is restored. */
 export interface Destination extends Route {
-  /** It never follows the name to another keyspace. */
+  /** Bound to the keyspace's id: it fails if the keyspace is dropped and created again. */
   readonly client: CassioClient
   /** Undefined if the fences are left out. */
   readonly fences: FenceWriter | undefined
   readonly guard: LeaseGuard
   /** The keyspace as the run has found it; undefined if the run creates it. */
   readonly found: Pick<KeyspaceInfo, 'id' | 'level' | 'ttlMs' | 'quotaBytes'> | undefined
-  /** Undefined until it exists. */
+  /** Undefined until the keyspace exists. */
   readonly id: number | undefined
 }
 
@@ -35,7 +35,7 @@ export interface KeyspaceTerms extends Pick<KeyspaceChoice, 'replicas' | 'datace
   readonly isRoot: boolean
   /** Whether keyspaces that exist keep their settings, as in a restore of some keys. */
   readonly keepsSettings: boolean
-  /** See `KeyspacesMark`. Those that an earlier run has created still lack their quotas. */
+  /** The keyspaces that an earlier run has created, by number. They still lack their quotas. */
   readonly created: readonly number[]
 }
 
@@ -43,16 +43,16 @@ const HASH_DIGITS = 16
 const DEFAULT_INFO = Object.freeze({ id: 0, level: null, ttlMs: null, quotaBytes: null })
 
 /**
- * Prepares the cluster's keyspaces for a restore. They are matched by name.
+ * Prepares the cluster's keyspaces for a restore. They are matched to the backup's by name.
  *
- * 1. `create` adds those that are missing, without their quotas.
- * 2. `liftQuotas` does the same for the others, since a quota would refuse restored keys.
- * 3. After the keys, `finish` sets level, time to live and quota as the point has them.
+ * 1. `create` adds the missing keyspaces, without their quotas.
+ * 2. `liftQuotas` removes the quotas of the others, since a quota would refuse restored keys.
+ * 3. After the keys are written, `finish` restores level, time to live and quota.
  *
- * The replicas and hash tags of a keyspace that exists never change. Each step may be repeated.
+ * The replicas and hash tags of an existing keyspace never change. Each step may be repeated.
  */
 export class RestoredKeyspaces {
-  /** By the ids in the point. */
+  /** By the keyspace's id in the backup. */
   readonly all: Map<number, Destination> = new Map()
   /** The replicas of the missing keyspaces, unless the user has chosen them. */
   readonly fits: readonly ReplicaFit[]
@@ -84,7 +84,7 @@ export class RestoredKeyspaces {
     if (datacenterNames !== undefined) checkNames(datacenterNames, this.saved, map)
   }
 
-  /** The names of the keyspaces that this restore has created, by their ids in the point. */
+  /** The names of the keyspaces that this restore has created, by their ids in the backup. */
   get created(): Map<number, string> {
     const created = this.others.filter((each) => this.isCreated(each))
     return new Map(created.map(({ saved, name }) => [saved?.id ?? 0, name]))

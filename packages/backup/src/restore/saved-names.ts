@@ -9,16 +9,16 @@ import type { ContentPart, KeyFacts } from '../contents/contents'
 const NO_VALUE = Buffer.alloc(0)
 
 /**
- * The keys of a point, and those of its files' records. They are sorted on disk into the order in
- * which the target cluster scans. One merge with such a scan then finds what the point lacks.
+ * The keys of a backup, including those of its files' records. They are sorted on disk into the
+ * target cluster's scan order. One merge with a scan then finds the keys that the backup lacks.
  */
 export class SavedNames {
   private readonly sorter: CellSorter
   private sorted: CellSource | undefined
 
   /**
-   * @param partitionBits Those of the target cluster.
-   * @param idOf Returns the id that a saved keyspace has there; undefined if it has none.
+   * @param partitionBits The target cluster's `partitionBits`.
+   * @param idOf Returns the id that a saved keyspace has in the target; undefined if it has none.
    */
   constructor(
     private readonly partitionBits: number,
@@ -37,9 +37,9 @@ export class SavedNames {
   }
 
   /**
-   * Returns the keys of a scan that were not added. Add none afterwards.
-   * @throws CassioError CASSIO_PROTOCOL if the scan has another order, in which saved keys would
-   *   pass for others.
+   * Returns the keys of `scan` that the backup lacks. Do not call `add` afterwards.
+   * @throws CassioError CASSIO_PROTOCOL if the scan is out of order, because saved keys would then
+   * be reported as lacking.
    */
   async *others(scan: AsyncIterable<Buffer>, keyspaceId = 0): AsyncGenerator<Buffer, void> {
     const { partitionBits } = this

@@ -23,8 +23,8 @@ export function accessOf({ access }: Moment): ClusterAccess {
 }
 
 /**
- * Counts the users that a restore would add and set back. Nodes do not show the hashes of
- * passwords, so every user that the cluster has counts as changed.
+ * Counts the users that a restore would add or reset. Nodes do not reveal password hashes, so every
+ * user that the cluster already has counts as changed.
  */
 export async function countUsers(
   target: Target,
@@ -38,9 +38,9 @@ export async function countUsers(
 }
 
 /**
- * Sets all users of the point in one change of the cluster map. It removes none.
- * @param idOf Returns the id that a saved keyspace has now. Grants in other keyspaces are left out,
- *   since their ids may mean other keyspaces in this cluster.
+ * Restores all users of the backup in one change of the cluster map. It removes no user.
+ * @param idOf Returns the id that a saved keyspace has now. Grants in keyspaces without one are
+ * left out, since their saved ids may mean other keyspaces in this cluster.
  */
 export async function restoreUsers(
   target: Target,
@@ -71,16 +71,16 @@ export async function restoreUsers(
   return { added, changed, deleted: 0, unchanged: saved.length - added - changed }
 }
 
-/** The users of the point that the cluster has, too. */
+/** The users of the backup that the cluster has, too. */
 export async function knownUsers(target: Target, point: Moment): Promise<User[]> {
   const { users } = await target.retried(() => target.client.access.users())
   return accessOf(point).users.filter((saved) => users.some(({ name }) => name === saved.name))
 }
 
 /**
- * Gives users that stay as they are their saved grants in the keyspaces that the restore has
- * created. Those cannot have been revoked on purpose: a keyspace's grants end with it.
- * @param created The names of these keyspaces, by their ids in the point.
+ * Gives the `kept` users their saved grants in the keyspaces that the restore has created. These
+ * grants cannot have been revoked on purpose: they ended when the keyspace was dropped.
+ * @param created The names of these keyspaces, by their ids in the backup.
  */
 export async function grantCreated(
   target: Target,

@@ -6,11 +6,11 @@ import { type Control, controlOf } from '../common/control'
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
 
 export interface TargetOptions extends CallOptions {
-  /** Does not wait for datacenters outside the home. */
+  /** Waits only for the home datacenters, whose replicas decide on QUORUM. */
   readonly isHomeOnly?: boolean | undefined
 }
 
-/** The cluster into which a point is restored. Its calls are repeated while nodes restart. */
+/** The cluster into which a backup is restored. Its calls are retried while nodes restart. */
 export class Target {
   readonly control: Control
   readonly retryPolicy: RetryPolicy
@@ -41,7 +41,7 @@ export class Target {
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
-    // The time that was spent on the repository, or on a question, does not count as failure.
+    // Reset the retry timer: time spent on the repository, or on a question, is not a failure.
     this.retryPolicy.succeeded()
     return this.retryPolicy.run(call)
   }
@@ -52,7 +52,7 @@ export class Target {
     this.ending.abort(reason ?? null)
   }
 
-  /** Returns the error for the user: calls that `end` has aborted only follow from its reason. */
+  /** Returns the error for the user. If `end` has aborted the calls, that is `end`'s reason. */
   failure(error: unknown): unknown {
     const failure = this.ending.signal.reason ?? error
     const isAway = failure instanceof CassioError && failure.code === 'CASSIO_UNAVAILABLE'
@@ -69,14 +69,14 @@ export class Target {
   }
 
   /**
-   * Returns a time that has passed for this process and for the cluster. By a clock that is ahead,
-   * a restore would leave out keys that have not expired, and delete them in the cluster.
+   * Returns the earlier of our time and the cluster's. With a clock that is ahead, a restore would
+   * leave out keys that have not expired, and delete them in the cluster.
    */
   async passedMs(): Promise<number> {
     return Math.min(await this.retried(() => this.stampTimeMs()), this.ports.clock.wallMs())
   }
 
-  /** Returns a time before all stamps that live nodes give from now on. Makes one attempt. */
+  /** Returns a time before all stamps that live nodes issue from now on. Makes one attempt. */
   async stampTimeMs(): Promise<number> {
     const { signal } = this.request
     return (await this.control.call<PassTimeAnswer>('pass-time', { ms: 0 }, { signal })).stampTimeMs
@@ -102,7 +102,7 @@ export class Target {
   }
 }
 
-/** Leaves out the kinds of keys that a restore does not write, because it must not delete them. */
+/** Filters out the kinds of keys that a restore does not write, and so must not delete. */
 export async function* onlyRestored(keys: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
   for await (const key of keys) if (kindOfKey(key).restores === 'keys') yield key
 }

@@ -4,11 +4,11 @@ import type { SavedPoint } from '../repository/saved-point'
 import { type Changes, isComplete } from './changes'
 import { type RestoreOptions, restore } from './restore'
 
-/** Shows that a point can be restored: it restores it, and then compares the result with it. */
+/** Tests a backup: restores it into an empty cluster, and compares the result with the backup. */
 
 export interface TestOptions
   extends Pick<RestoreOptions, 'ports' | 'scratch' | 'signal' | 'onPass' | 'ignoresSpace'> {
-  /** Looks for the files that were left in place. Without it they are only counted. */
+  /** Checks the files that were left in the cluster's bucket. Without it they are only counted. */
   readonly inPlace?: InPlaceCheck | undefined
 }
 
@@ -26,7 +26,7 @@ export interface TestResult {
 }
 
 /**
- * @param client Root's client of an empty cluster that has a secret, and is thrown away afterwards.
+ * @param client A root client of an empty, disposable cluster that has a secret.
  * @throws CassioError as `restore`.
  */
 export async function testPoint(
@@ -52,7 +52,7 @@ export async function testPoint(
   const [restored, restoreMs] = await timed(false)
   const [compared, compareMs] = await timed(true)
   const { keys, files, keyspaces, users } = compared
-  // Nodes do not show the hashes of passwords, so a user can only be found missing.
+  // Nodes do not reveal password hashes, so a user can only be checked for existence.
   const differences = [keys, files, keyspaces].reduce(
     (sum, { added, changed, deleted }) => sum + added + changed + deleted,
     users.added,

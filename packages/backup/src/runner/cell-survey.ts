@@ -25,7 +25,7 @@ import type { FileContent } from '../repository/saved-files'
 
 const SHA256_BYTES = 32
 
-/** Counts the cells of a cut as they pass, and finds the large files among them. Pure. */
+/** Counts the cells of a backup as they are read, and finds the large files among them. Pure. */
 export class CellSurvey {
   cellCount = 0
   cellBytes = 0
@@ -33,10 +33,10 @@ export class CellSurvey {
   valueBytesMax = 0
   /** The large files, by the id of their upload. */
   readonly files: Map<string, FileContent> = new Map()
-  /** The versions of the records of copies in a bucket, by upload. Undefined is a deletion. */
+  /** By upload: each version seen of the record of its copy in a bucket. Undefined is a delete. */
   readonly copies: Map<string, (CopyRecord | undefined)[]> = new Map()
 
-  /** Whether the cluster's bucket has the file, however open transactions end. */
+  /** Whether the cluster's bucket has the file, whatever the outcome of open transactions. */
   isInBucket(file: FileContent): boolean {
     const [upload, sha256] = [Buffer.from(file.upload, 'hex'), Buffer.from(file.sha256, 'hex')]
     const hasFile = (copy: CopyRecord | undefined) =>
@@ -44,7 +44,7 @@ export class CellSurvey {
     return this.copies.get(file.upload)?.every(hasFile) === true
   }
 
-  /** A committed transaction may hold the record of a file whose key is only locked so far. */
+  /** Scans transaction records: a committed one may hold a file whose key is still locked. */
   addRecords({ cells }: CellPage): void {
     this.cellBytes += cells.length
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
@@ -92,7 +92,7 @@ export class CellSurvey {
   }
 }
 
-/** A damaged record is saved as it is, and names no content. */
+/** Ignores a damaged record: it is still saved as it is, but no content is copied for it. */
 function decodedOrUndefined<Decoded>(
   decode: (value: Buffer) => Decoded,
   value: Buffer,

@@ -9,12 +9,12 @@ import { type ReportedBackup, reportBackup } from '../state/backup-state'
 import { hasNoted, letExpire, note } from './history'
 import type { LiveCluster, RunLock } from './live-cluster'
 
-/** After a runner was killed, the next one waits this long. */
+/** After a backup process was killed, the next one waits this long for the lock. */
 const LOCK_TTL_MS = 30_000
 
-/** A cluster, as the runner reaches it through a client. The user needs the grant `backup`. */
+/** The `LiveCluster` that backups reach through an SDK client. It needs the grant `backup`. */
 export class ClientCluster implements LiveCluster {
-  /** The highest that any node has reported. It never falls within a cluster. */
+  /** The highest feature level that any node has reported. It never falls within a cluster. */
   private known = { clusterId: '', featureLevel: 0 }
 
   constructor(
@@ -25,7 +25,7 @@ export class ClientCluster implements LiveCluster {
   async connect(keyspace?: string): Promise<string> {
     await this.client.connect()
     if (keyspace !== undefined) await this.client.keyspace(keyspace).check()
-    // The client's map may be that of a lost cluster, until its next refresh.
+    // Ask a node: until its next refresh, the client's map may be that of a lost cluster.
     const { clusterId, featureLevel = 0 } = await this.client.status()
     this.learn(clusterId, featureLevel)
     if (clusterId !== '') return clusterId
@@ -33,8 +33,8 @@ export class ClientCluster implements LiveCluster {
   }
 
   /**
-   * The lock is a lease, which no restore brings back. Taking a lease displaces its holder. So of
-   * two runners that find it free at the same time, the later one goes on.
+   * The lock is a lease, so no restore brings it back. Taking a lease displaces its holder: if two
+   * backup processes find it free at the same time, the later one goes on.
    */
   async tryLock(address: string, stop?: AbortSignal): Promise<RunLock | undefined> {
     const { client } = this
@@ -87,7 +87,7 @@ export class ClientCluster implements LiveCluster {
     const attempt = () =>
       note(this.client, point).then(
         () => true,
-        // A cluster with full disks needs its backup most.
+        // Go on without the note: a cluster with full disks needs its backup most.
         (error) => (areReplicasFull(error) ? false : Promise.reject(error)),
       )
     return this.patiently(attempt)
@@ -107,7 +107,7 @@ export class ClientCluster implements LiveCluster {
     this.known = { clusterId, featureLevel }
   }
 
-  /** One failed call must not cost a backup. */
+  /** Retries `call`, so that one failure does not cost a backup. */
   private patiently<Result>(call: () => Promise<Result>, stop?: AbortSignal): Promise<Result> {
     const { clock, timers } = this.ports
     const time = { wallMs: () => clock.wallMs(), pause: (ms: number) => sleep(timers, ms) }

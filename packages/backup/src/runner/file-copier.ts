@@ -13,7 +13,7 @@ import {
 import type { LiveCluster } from './live-cluster'
 import type { NoContent, PinnedFiles } from './pinned-files'
 
-/** Files from this size on are copied fewer at a time: each needs up to four times 8 MiB. */
+/** From this size on, `LARGE_COPIES_MAX` limits the concurrency: a copy needs up to 32 MiB. */
 const LARGE_BYTES = 1024 * 1024
 const LARGE_COPIES_MAX = 4
 
@@ -24,11 +24,10 @@ class UnreadableFile extends Error {
 }
 
 /**
- * Copies large files from the cluster into segments. It reads the segments that earlier runs have
- * written, also interrupted ones, and copies only those that are missing or cannot be read.
+ * Copies large files from the cluster to the repository, in parts called segments. It first reads
+ * the segments of earlier runs, even interrupted ones, and copies only missing or unreadable ones.
  */
 export class FileCopier {
-  /** The content that was read from the cluster. */
   copiedBytes = 0
   private readonly large = new ConcurrencyLimit(LARGE_COPIES_MAX)
 
@@ -58,7 +57,7 @@ export class FileCopier {
     const segmentBytes = segmentBytesOf(file)
     const copies: Segment[][] = []
     const existing = await this.segmentsOf(file.upload)
-    // Sorted, so that all runners choose the same copy.
+    // Sorted, so that all backup processes choose the same copy.
     for (const name of [...existing.keys()].sort()) {
       const { number, copy } = parseSegmentName(name)!
       copies[number] = [...(copies[number] ?? []), [copy, existing.get(name)!]]
@@ -102,8 +101,9 @@ export class FileCopier {
   }
 
   /**
-   * An ordinary read needs one replica, reaches the nodes' bucket, and outlasts the cut's pins. It
-   * asks for the SHA-256, so a later upload of the same content serves as well.
+   * Tries an ordinary read before the snapshot: it needs one replica, reaches the nodes' bucket,
+   * and outlasts the snapshot. It goes by SHA-256, so a later upload of the same content serves
+   * too.
    */
   private async read(file: FileContent, start: number, end: number): Promise<Buffer> {
     const live = await this.readLive(file, start, end)
@@ -129,7 +129,7 @@ export class FileCopier {
       if (!(error instanceof CassioError)) throw error
       if (isDamagedFile(error)) return 'damaged'
       if (error.code !== 'CASSIO_REFUSED') throw error
-      // Other refusals have the same code as the deletion of a file that is being read.
+      // CASSIO_REFUSED may or may not mean that the file was deleted meanwhile, so check.
       if ((await this.cluster.readFile(sha256, 0, 0)) !== undefined) throw error
       return 'deleted'
     }

@@ -3,22 +3,22 @@ import { HISTORY_KEY_PREFIX } from '@cassiopeia/protocol'
 import type { PointName } from '../repository/names'
 
 /**
- * The cluster's list of the points that were taken of it: see `lineage.ts`. Each chain has a key,
- * whose value has the random ends of the names of its last points. Each call makes one attempt, and
- * may be repeated.
+ * Notes each point (backup) in the cluster's own data, so that a cluster recognizes its backups:
+ * see `lineage.ts`. Each chain has a key, whose value lists the random suffixes of the names of its
+ * last points. Each call makes one attempt, and may be repeated.
  *
  * @see docs/internals/formats/backup.md
  */
 
 const ID_DIGITS = 8
 /**
- * Only a chain's last point is looked up. The others are kept for runs that failed after their
- * note, and for a repository that was put back from a copy.
+ * The points that a key lists. Only the repository's last point is looked up, but that may be an
+ * older one: if runs failed after their note, or if the repository was put back from a copy.
  */
 const POINTS_MAX = 64
 /** The key of a chain stays for this long after a point of a later chain was noted. */
 const KEPT_MS = 7 * 86_400_000
-/** A client's own level could be a lower one. */
+/** Explicit, because the client's default consistency level could be lower. */
 const QUORUM = Object.freeze({ consistency: 'QUORUM' } as const)
 
 export async function hasNoted(client: CassioClient, point: PointName): Promise<boolean> {
@@ -36,7 +36,7 @@ export async function letExpire(client: CassioClient, chain: string): Promise<vo
   await client.touch(keyOf(chain), { ttlMs: KEPT_MS })
 }
 
-/** It has the chain's own label, so a repository may be moved or its lines renamed. */
+/** The key omits the line's folder, so a repository may be moved or its lines renamed. */
 function keyOf(chain: string): Buffer {
   return Buffer.concat([HISTORY_KEY_PREFIX, Buffer.from(chain.slice(chain.indexOf('/') + 1))])
 }

@@ -6,16 +6,15 @@ import type { PointName } from '../repository/names'
 import type { Repository } from '../repository/repository'
 import type { SavedFile } from '../repository/saved-files'
 
-/** A chain ends a little before a day has passed, so that a nightly run is always a full one. */
+/** A chain (a full backup and its increments) lasts just under a day, so nightly runs are full. */
 export const CHAIN_MS = (24 * 60 - 10) * 60_000
-/** The points of a day at one a minute. A restore has to merge them all. */
+/** One day of points (backups) at one per minute. A restore has to merge them all. */
 export const CHAIN_POINTS_MAX = 1_440
 
-/** The basis of a cluster's next point. */
+/** What a cluster's next point builds on. */
 export interface Base {
-  /** The number of a new chain. */
+  /** The number that a new chain would get. */
   readonly chainNumber: number
-  /** The time of the latest point, if there is one. */
   readonly latestAtMs?: number | undefined
   /** The latest full backup, if the objects of its chain are all there. */
   readonly intactFull?: PointName | undefined
@@ -27,19 +26,19 @@ export interface BaseOptions {
   readonly nowMs: number
   readonly isFull: boolean
   readonly leavesFilesInPlace: boolean
-  /** See `Moment`. */
+  /** The name of the only keyspace to back up, if there is just one. */
   readonly only?: string | undefined
 }
 
 /**
  * Finds the chain that the next point continues. It lists the bucket each time, because another
- * runner may have written there, and remembers only what never changes.
+ * backup process may have written there, and caches only what never changes.
  */
 export class LatestChain {
   private chain: Chain | undefined
   private files: { readonly upTo: string; readonly all: Map<string, SavedFile> } | undefined
 
-  /** @throws WrongKey, unless `isFull` is set; as `checkSameKeyspaces` and the bucket do. */
+  /** @throws WrongKey, unless `isFull` is set; errors of `checkSameKeyspaces` and the bucket. */
   async find(repository: Repository, line: string, options: BaseOptions): Promise<Base> {
     const chains = await repository.chains(line)
     const chainNumber = (chains.at(-1)?.number ?? 0) + 1
@@ -79,7 +78,7 @@ export class LatestChain {
 }
 
 /**
- * Retention deletes a chain once a later one replaces it, so all chains have the same keyspaces.
+ * All chains must cover the same keyspaces, since retention lets a later one replace the rest.
  * @throws CassioError CASSIO_CONFIG.
  */
 function checkSameKeyspaces(saved: string | undefined, wanted: string | undefined): void {
@@ -90,7 +89,6 @@ function checkSameKeyspaces(saved: string | undefined, wanted: string | undefine
   throw new CassioError('CASSIO_CONFIG', `the backups at this address have ${what}`, { advice })
 }
 
-/** Pure. */
 function whyNewChain(path: readonly Point[], options: BaseOptions): string | undefined {
   const { takenAtMs } = path[0]!
   if (Math.abs(options.nowMs - takenAtMs) >= CHAIN_MS) {

@@ -13,41 +13,42 @@ import type { Repository } from '../repository/repository'
 import type { LiveCluster } from './live-cluster'
 
 /**
- * The rule that keeps the backups of twins apart. Twins are clusters with one id: a datacenter that
- * was given up and runs again, a clone from snapshots, or a cluster before and after all its disks
- * were put back.
+ * Keeps the backups of *twins* apart. Twins are clusters with the same id: a datacenter that was
+ * given up and runs again, a clone from disk snapshots, or a cluster before and after all its disks
+ * were put back. Each twin gets its own *line* (a folder) of *points* (backups).
  *
- * Before a runner writes a manifest, it notes the point in the cluster's history, which is ordinary
- * data at QUORUM. Twins share only the data from before they parted. So a cluster has noted exactly
- * the points in its own past, whenever a runner dies, and also while the voters are away.
+ * Before the backup process (the runner) writes a manifest, it *notes* the point in the cluster's
+ * history, which is ordinary data written at QUORUM. Twins share only the data from before they
+ * parted. So a cluster has noted exactly the points in its own past, even if a runner dies or the
+ * Raft voters are unreachable.
  *
- * A run uses a line only if its last point is in that past. Otherwise it begins another line. All
- * that a run continues, waits for or deletes lies in its line, so it never touches a twin's points.
+ * A run uses a line only if the line's last point is in that past, and otherwise begins a new line.
+ * A run continues, waits for and deletes points only in its line, so it never touches a twin's.
  *
  * If the cluster's disks fill during a run, the point cannot be noted. Its manifest then names the
- * last point that was, and only a cluster that knows that one takes the new point for its own.
+ * last noted point, and only a cluster that knows that point treats the new one as its own.
  *
- * Two twins may find the same line to be theirs at the same time. So each looks for the other's
- * points before and after it writes its manifest, and gives way to them. At least one sees the
- * other, and both stay only if a runner dies just after its manifest.
+ * Two twins may both claim a line at the same time. So each looks for the other's points before and
+ * after it writes its manifest, and backs off if it finds one. At least one twin sees the other,
+ * and both points stay only if a runner dies just after writing its manifest.
  *
- * Rejected: the cluster map as the witness. It cannot change without the voters, and a report that
- * was lost would look like a twin.
+ * Rejected: keeping the history in the cluster map. The map cannot change without the voters, and a
+ * lost report would look like a twin.
  */
 
-/** The facts about a point that the cluster's history lacks. */
+/** What is known about a point that the cluster has not noted. */
 export interface PointFacts {
-  /** Undefined if it cannot be read. */
+  /** Undefined if the manifest cannot be read. */
   readonly manifest: Pick<Manifest, 'lineage'> | undefined
   /** Whether the history lacks the point that the manifest names as `lastNoted`. */
   readonly followsUnknown?: boolean
-  /** Whether the cluster's last report of this address has the point's time. */
+  /** Whether the cluster's last reported backup at this address has the point's time. */
   readonly isReported: boolean
 }
 
 /**
- * Pure. A point without a lineage could not be noted: it is from 0.4.0, from below the feature
- * level, or from a cluster with full disks. Its cluster goes on with it.
+ * Whether a point that is not noted is still the cluster's own. Pure. A manifest has no `lineage`
+ * if noting was impossible: in 0.4.0, below the feature level, or with full disks.
  */
 export function isInOwnPast({ manifest, followsUnknown, isReported }: PointFacts): boolean {
   return manifest === undefined ? isReported : manifest.lineage === undefined && !followsUnknown
@@ -55,11 +56,11 @@ export function isInOwnPast({ manifest, followsUnknown, isReported }: PointFacts
 
 export interface OwnLine {
   readonly name: string
-  /** The points of its last chain. Empty if the line is new. */
+  /** The points of the line's last chain. Empty if the line is new. */
   readonly latest: readonly PointName[]
-  /** The last of its points that the cluster's history has, if that is known. */
+  /** The line's last point that the cluster has noted, if that is known. */
   readonly lastNoted?: PointName | undefined
-  /** If the line is new because the others are not the cluster's own: the last of their points. */
+  /** Set if the line is new because the existing lines belong to twins: their last point. */
   readonly twin?: PointName | undefined
 }
 
@@ -76,7 +77,7 @@ export class LineFinder {
 
   /**
    * Returns the line in which the cluster's next point belongs.
-   * @throws WrongKey in place of a new line, unless `acceptsOtherKey` is set.
+   * @throws WrongKey rather than begin a new line, unless `acceptsOtherKey` is set.
    */
   async find(clusterId: string, acceptsOtherKey: boolean): Promise<OwnLine> {
     const { repository, cluster } = this
@@ -85,7 +86,7 @@ export class LineFinder {
       const latest = await repository.latestPoints(name)
       if (latest.length > 0) used.unshift({ name, latest })
     }
-    // Runners of 0.4.0 write to the first line, also after their cluster has left it.
+    // Noted points first: a 0.4.0 runner writes to line 1 even after its cluster has left it.
     for (const line of used) {
       const last = line.latest.at(-1)!
       if (await cluster.hasNoted(last)) return { ...line, lastNoted: last }
@@ -95,7 +96,7 @@ export class LineFinder {
       const manifest = await this.manifestOf(last, acceptsOtherKey)
       if (await this.isOwn(last, manifest)) return { ...line, lastNoted: lastNotedOf(manifest) }
     }
-    // A line without points may have the copies of files that an interrupted run has made.
+    // Reuse a line without points: it may have files that an interrupted run has copied.
     let number = 1
     while (used.some(({ name }) => parseLineName(name).number === number)) number += 1
     const ends = used.map(({ latest }) => latest.at(-1)!).sort((a, b) => a.takenAtMs - b.takenAtMs)
@@ -103,13 +104,13 @@ export class LineFinder {
   }
 
   /**
-   * Returns the time of the last point that the cluster knows at this address, if its line lacks
-   * that point: the volume is another one, or was put back from a copy. A twin's line may have it.
+   * Returns the time of the cluster's last reported point if its line lacks that point, which means
+   * that the volume was replaced, or put back from a copy. Undefined if a twin may have it.
    */
   async vanishedAtMs({ name, latest, twin }: OwnLine): Promise<number | undefined> {
     const { reportedAtMs = -1 } = this
     if (twin !== undefined || reportedAtMs <= (latest.at(-1)?.takenAtMs ?? -1)) return undefined
-    // A clock that was ahead may have dated an earlier point.
+    // Check all points: after a clock was ahead, an earlier point may have the later time.
     const points = await this.repository.points(name)
     return points.some(({ takenAtMs }) => takenAtMs === reportedAtMs) ? undefined : reportedAtMs
   }
@@ -130,7 +131,7 @@ export class LineFinder {
     }
   }
 
-  /** Judges a point that the cluster's history lacks. */
+  /** Whether a point that the cluster has not noted is nevertheless its own. */
   private async isOwn(point: PointName, manifest: Manifest | undefined): Promise<boolean> {
     const lastNoted = lastNotedOf(manifest)
     const followsUnknown = lastNoted !== undefined && !(await this.cluster.hasNoted(lastNoted))

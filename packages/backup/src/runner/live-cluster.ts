@@ -2,7 +2,7 @@ import type { Cut, CutOptions } from '../cut/cut'
 import type { PointName } from '../repository/names'
 import type { ReportedBackup } from '../state/backup-state'
 
-/** The runner's port to the cluster that it backs up. */
+/** What the backup process (the runner) needs from the cluster. A *point* is one backup. */
 export interface LiveCluster {
   /**
    * Connects, unless that has succeeded before.
@@ -25,15 +25,15 @@ export interface LiveCluster {
   reportedAtMs(address: string): Promise<number | undefined>
   /** Whether the cluster's history has the point: see `lineage.ts`. */
   hasNoted(point: PointName): Promise<boolean>
-  /** Adds a point to the history. @returns false below the feature level, or with full disks. */
+  /** Notes a point in the history. @returns false below the feature level, or with full disks. */
   note(point: PointName): Promise<boolean>
   /** Lets the history of a chain expire, after a point of a later one was noted. Never rejects. */
   letExpire(chain: string): Promise<void>
 }
 
 /**
- * The lock saves double work. The repository stays right without it, because a runner may lose it
- * unawares at any time: see `retention.ts`.
+ * The lock only prevents duplicate work. The repository stays correct without it, as it must,
+ * because a runner may lose the lock unnoticed at any time: see `retention.ts`.
  */
 export interface RunLock {
   /** Fires when the lock is lost. */

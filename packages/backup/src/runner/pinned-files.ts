@@ -17,8 +17,8 @@ import { visitLiveCells } from '../contents/live-cells'
 import type { FileContent } from '../repository/saved-files'
 
 /**
- * Why a cut has no content for a file:
- * - absent: it has no such file. Only an ended transaction, or a value under a lock, names it.
+ * Why a cut (the snapshot that a backup reads) has no content for a file:
+ * - absent: the cut has no such file. Only an ended transaction, or a value under a lock, names it.
  * - inBucket: the nodes had moved the content to their bucket.
  * - damaged: a part is missing, or has a wrong hash.
  */
@@ -26,7 +26,7 @@ export type NoContent = 'absent' | 'inBucket' | 'damaged'
 
 class PartLost extends Error {}
 
-/** Reads large files from a cut, which still has those that were deleted after it. */
+/** Reads large files from a cut, which still has the files that were deleted after it was taken. */
 export class PinnedFiles {
   private readonly locks: LockResolver
 
@@ -35,7 +35,7 @@ export class PinnedFiles {
     this.locks = new LockResolver(source)
   }
 
-  /** Returns whole chunks, each checked against its hash. @throws CassioError as the cut does. */
+  /** Returns whole chunks, each checked against its hash. @throws the cut's errors. */
   async read(file: FileContent, start: number, end: number): Promise<Buffer | NoContent> {
     const sha256 = Buffer.from(file.sha256, 'hex')
     const found = await this.get(fileKey(sha256))

@@ -38,21 +38,21 @@ export interface PointWriterOptions {
   readonly packBytes?: number | undefined
 }
 
-/** The files whose content a point lacks, each by its SHA-256. */
+/** The files whose content a point (one backup) lacks, each by its SHA-256. */
 export interface LeftOut {
-  /** They were deleted after the cut, when only the nodes' bucket had them. They stay in place. */
+  /** Deleted after the snapshot, when only the nodes' bucket had them. They count as in place. */
   readonly inBucket: string[]
   readonly damaged: string[]
 }
 
-/** The repository's present copies. */
+/** The copies of files that the repository already has. */
 export interface EarlierFiles {
   /** The files that the earlier points of the chain name. */
   inChain(): Promise<ReadonlyMap<string, SavedFile>>
   readonly segmentsOf: (upload: string) => Promise<Sizes>
 }
 
-/** Writes the objects of one point. Call its methods in their order. */
+/** Writes the objects of one point. Call `saveCells`, `saveFiles` and `saveManifest` in order. */
 export class PointWriter {
   readonly leftOut: LeftOut = { inBucket: [], damaged: [] }
   copiedFileBytes = 0
@@ -118,7 +118,7 @@ export class PointWriter {
     })
   }
 
-  /** Makes the point exist. If it rejects, the point may exist all the same, and is complete. */
+  /** Commits the point. If this rejects, the point may exist anyway, and is then complete. */
   async saveManifest(
     facts: Pick<Manifest, 'parent' | 'lineage' | 'lastNoted' | 'clockAheadMs'>,
   ): Promise<Manifest> {
@@ -142,12 +142,12 @@ export class PointWriter {
     return manifest
   }
 
-  /** The files that the chain lacks, and those that it left in a bucket which they have left. */
+  /** The files to copy: those the chain lacks, and those left in a bucket but no longer there. */
   private async newFiles(earlier: EarlierFiles): Promise<FileContent[]> {
     const { survey } = this
     const inChain = await earlier.inChain()
     const files = new Map<string, FileContent>()
-    // A damaged file may get its chunks back without a change of its record, as by repair.
+    // Retry damaged files: repair may bring their chunks back without changing their records.
     for (const [upload, known] of inChain) if (!isSaved(known)) files.set(upload, known)
     for (const upload of survey.copies.keys()) {
       const known = inChain.get(upload)

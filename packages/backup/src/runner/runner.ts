@@ -26,27 +26,29 @@ import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writ
 import { withAny } from './with-any'
 
 /**
- * Saves points of a cluster in a repository. The steps of one backup:
+ * The runner is the process that takes backups. Each backup, or *point*, is full or an increment; a
+ * full one and its increments form a *chain*. The steps of one backup:
  *
  * 1. Take the repository's lock in the cluster.
- * 2. Find the cluster's line (`lineage`) and the chain to continue (`latest-chain`). Take a cut.
- * 3. Write its cells into packs, copy the large files that the chain lacks (`point-writer`), and
- *    end its pins. Every object is read back. If too many pins are lost, or if a write fails and
- *    retention frees some space, go back to step 2.
+ * 2. Find the cluster's folder (`lineage`) and the chain to continue (`latest-chain`). Take a
+ *    *cut*: a snapshot of all nodes' stores, which the nodes keep pinned.
+ * 3. Write the cut's cells, copy the large files that the chain lacks (`point-writer`), and release
+ *    the pins. Every object is read back. If too many nodes lose their pins, or if a write fails
+ *    and retention frees some space, go back to step 2.
  * 4. Note the point in the cluster's history, confirm the lock, and write the manifest. Only now
  *    does the point exist.
  * 5. Report the point to the cluster. After a full backup, delete what has expired.
  *
  * The process may die at any step. It then leaves objects that no manifest names: the next run
- * takes over the copies of files, and retention deletes the rest. `schedule` repeats the backups.
+ * reuses the copies of files, and retention deletes the rest. `schedule` repeats the backups.
  */
 
 const LOCK_POLL_MS = 2_000
 /** Runs that cron starts must not pile up behind one that hangs. */
 const LOCK_WAIT_MS_MAX = 3_600_000
 /**
- * A run takes at most this many cuts. One restart can end a cut, because a busy node may have
- * answered too late to be part of it.
+ * A run takes at most this many cuts. A single restart can make a cut unreadable, if another
+ * replica was too busy to take part in it.
  */
 const CUTS_MAX = 3
 /** How long a failed run tries to delete its packs. */
@@ -69,7 +71,7 @@ export interface RunnerOptions extends PointWriterOptions {
 
 export interface RunOptions {
   readonly isFull?: boolean | undefined
-  /** Saves a point although the address has lost all those that the cluster knows of. */
+  /** Saves a point even if the repository has lost all points that the cluster knows of. */
   readonly startsOver?: boolean | undefined
   /** Saves nothing if another runner has taken a point within this time. */
   readonly unlessWithinMs?: number | undefined
@@ -85,7 +87,7 @@ export interface SavedBackup {
   readonly packBytes: number
   readonly copiedFileBytes: number
   readonly leftOut: LeftOut
-  /** See `Cut`. */
+  /** Whether most Raft voters were unreachable, so that new keyspaces may be missing. */
   readonly lacksVoters: boolean
   /** How far the cluster's clock was ahead of this machine's at the cut. */
   readonly clockAheadMs: number
@@ -93,20 +95,20 @@ export interface SavedBackup {
   readonly elapsedMs: number
   /** Absent unless retention has run. */
   readonly deleted?: Deleted | undefined
-  /** If the point begins a new line: the last point of a twin at this address. */
+  /** If the point begins a new folder: the last point of another cluster with the same id. */
   readonly twin?: PointName | undefined
-  /** The time of a point that the cluster knows of, and that its line lacks. */
+  /** The time of a point that the cluster knows of, but that has vanished from the repository. */
   readonly vanishedAtMs?: number | undefined
-  /** Why the cluster does not know of this point. */
+  /** Why reporting this point to the cluster has failed. */
   readonly reportProblem?: CassioError | undefined
 }
 
-/** The repository already has a point of this time. */
+/** The result of a skipped run: the repository already has a point from this time. */
 export interface RecentPoint {
   readonly recentAtMs: number
 }
 
-/** One backup, from the time at which it has the lock. */
+/** The state of one backup, once it has the lock. */
 interface Run {
   readonly repository: Repository
   readonly lock: RunLock
@@ -185,15 +187,15 @@ export class Runner {
   }
 
   /**
-   * Tells the cluster of the schedule, so that it notices if no backup ever succeeds. This waits
-   * for the first look at the repository: a mistyped address should not be late for ever.
+   * Tells the cluster about the schedule, so that it notices if no backup ever succeeds. Call it
+   * only after the repository was first tried: a mistyped address should not be overdue for ever.
    */
   async announce(): Promise<void> {
     if (this.isAnnounced || this.options.everyMs === undefined) return
     this.isAnnounced = (await this.report()) === undefined
   }
 
-  /** @returns why the cluster has not got the report. */
+  /** @returns the error, if the report has failed. */
   private async report(takenAtMs?: number, gaps?: PointGaps): Promise<CassioError | undefined> {
     const { everyMs } = this.options
     try {
@@ -224,7 +226,7 @@ export class Runner {
     const { repository, line, base, signal } = run
     const startMs = this.ports.clock.monotonicMs()
     const [reason, path] = typeof base.path === 'string' ? [base.path, []] : [undefined, base.path]
-    // Retention needs a list from before the cut. An increment that turns out full has none.
+    // Retention needs a listing from before the cut. An increment that turns out full has none.
     const segmentsBefore =
       reason === undefined ? undefined : await repository.listSegments(line.name)
     await this.refuseWhileRestoring()
@@ -324,8 +326,8 @@ export class Runner {
   }
 
   /**
-   * Applies retention if the bucket has not taken a write, since it may be full. Servers have no
-   * common error for that.
+   * Applies retention after the bucket has refused a write, since it may be full. Servers have no
+   * common error for a full bucket.
    * @returns the error with which the attempt ends.
    */
   private async afterFailedWrite(run: Run, failed: PointName, cutAtMs: number, error: unknown) {
@@ -358,9 +360,9 @@ export class Runner {
   }
 
   /**
-   * Another runner may have deleted the packs as leftovers: while this process was paused just
-   * before it wrote the manifest, or because it reaches the repository by another address, and so
-   * has another lock.
+   * Deletes the manifest if another runner has deleted the point's data as leftovers. That can
+   * happen if this process was paused just before it wrote the manifest, or if the other runner
+   * uses another address for the repository, and so has another lock.
    */
   private async withdrawIfIncomplete(point: PointName): Promise<void> {
     const chain = await Chain.load(this.repository, point.chain)
@@ -392,7 +394,7 @@ export class Runner {
   }
 }
 
-/** Repeats an attempt after the failures that a new cut mends. */
+/** Repeats an attempt after the failures that a new cut can fix. */
 async function repeated(
   attempt: () => Promise<SavedBackup | RecentPoint>,
 ): Promise<SavedBackup | RecentPoint> {
@@ -409,7 +411,7 @@ async function repeated(
   }
 }
 
-/** Only the later run of retention says whether something is left over. */
+/** Adds up two runs of retention. Only the later run's `problem` counts. */
 function sumOf(earlier: Deleted | undefined, later: Deleted | undefined): Deleted | undefined {
   if (earlier === undefined || later === undefined) return later ?? earlier
   const sum = (field: 'chains' | 'objects' | 'bytes') => earlier[field] + later[field]

@@ -5,27 +5,27 @@ import type { RecentPoint, Runner, RunnerPorts, RunOptions, SavedBackup } from '
 /** The pauses after failures. They never exceed the interval. */
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 600_000
-/** A point of another runner counts as ours for this part of the interval. */
+/** A backup is skipped if another process has taken one within this share of the interval. */
 const RECENT_SHARE = 0.9
 /** A timer cannot wait for more than 24 days. */
 const PAUSE_MS_MAX = 86_400_000
 
 export interface Schedule {
   readonly everyMs: number
-  /** Whether the first point is a full backup. */
+  /** Whether the first backup is a full one. */
   readonly isFull?: boolean | undefined
-  /** See `RunOptions`. It holds only for the first point. */
+  /** See `RunOptions`. It applies only to the first backup. */
   readonly startsOver?: boolean | undefined
   readonly signal: AbortSignal
   onSaved(backup: SavedBackup): Promise<void> | void
-  /** Another runner, or an earlier process, has taken a point at this time. */
+  /** Called if another process, or an earlier one, has just taken a backup, at `recentAtMs`. */
   onSkipped(recentAtMs: number, nextInMs: number): void
   onFailure(error: CassioError, nextInMs: number): void
 }
 
 /**
- * Saves a point at each interval, until `signal` fires. A run that takes longer is followed by the
- * next one without a pause. Several runners on one repository take one point between them.
+ * Takes a backup at each interval, until `signal` fires. A run that takes longer is followed by the
+ * next without a pause. If several processes share a repository, only one backs up per interval.
  *
  * @throws CassioError for a wrong key, login, address or keyspace, if no run has succeeded yet.
  */

@@ -3,7 +3,7 @@ export async function withAny<Result>(
   signals: readonly (AbortSignal | undefined)[],
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  // `AbortSignal.any` keeps each new signal for as long as its sources live, which may be years.
+  // Not `AbortSignal.any`: it leaks each new signal while its sources live, maybe for years.
   const any = new AbortController()
   const abort = (): void => any.abort(signals.find((signal) => signal?.aborted)?.reason)
   for (const signal of signals) signal?.addEventListener('abort', abort)

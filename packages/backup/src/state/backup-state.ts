@@ -2,23 +2,23 @@ import type { CassioClient } from '@cassiopeia/client'
 import type { BackupReport, PointGaps } from '@cassiopeia/protocol'
 import { controlOf } from '../common/control'
 
-/** The call needs a leader of the voters, whose election takes some seconds. */
+/** A report needs a Raft leader, whose election may take some seconds. */
 export const REPORT = Object.freeze({ timeoutMs: 15_000 })
 
 export interface ReportedBackup {
   /** The repository's address, as `status` is to show it. */
   readonly to: string
-  /** The time of a new point. */
+  /** The time of a new backup. */
   readonly takenAtMs?: number | undefined
-  /** The interval of a schedule. Without it, a known schedule stays. */
+  /** The interval of a schedule. If omitted, the cluster keeps the schedule that it knows. */
   readonly everyMs?: number | undefined
-  /** What the new point lacks, if anything. */
+  /** The keyspaces and files that the new backup lacks, if any. */
   readonly gaps?: PointGaps | undefined
 }
 
 /**
- * Reports a new point or a schedule, so that the cluster notices when backups are late.
- * @throws CassioError CASSIO_UNAVAILABLE without a majority of the voters.
+ * Reports a new backup or a schedule, so that the cluster notices when backups are late.
+ * @throws CassioError CASSIO_UNAVAILABLE without a majority of the Raft voters.
  */
 export async function reportBackup(
   client: CassioClient,
@@ -35,7 +35,7 @@ export async function reportBackup(
 }
 
 /**
- * Reports that a point was restored and compared.
+ * Reports that a backup was test-restored, and that this took `ms`.
  * @throws CassioError CASSIO_REFUSED for an unknown address, or below the feature level.
  */
 export async function reportTest(client: CassioClient, to: string, ms: number): Promise<void> {
@@ -44,8 +44,8 @@ export async function reportTest(client: CassioClient, to: string, ms: number): 
 }
 
 /**
- * Ends the schedule of a repository, or of all. A runner that still works begins it again with its
- * next point.
+ * Makes the cluster stop expecting backups to one repository, or to any. A backup process that is
+ * still running registers its schedule again with its next backup.
  * @throws CassioError CASSIO_REFUSED for an address that the cluster does not know.
  */
 export async function stopBackups(client: CassioClient, to?: string): Promise<void> {

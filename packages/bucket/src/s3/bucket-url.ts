@@ -1,17 +1,17 @@
-/** Decides where the requests for a bucket go. A bucket's address ends with '/'. Pure. */
+/** Decides which URL the requests for a bucket go to. A bucket's URL ends with '/'. Pure. */
 import type { ServerSettings } from './settings'
 
 export const DEFAULT_REGION = 'us-east-1'
 
-/** Amazon's customers have host names in its domain too, such as those of machines. */
+/** Any Amazon host. Customers' machines have such names too, so a redirect needs `AMAZON_S3`. */
 const AMAZON = /\.amazonaws\.com(\.cn)?$/
 const AMAZON_S3 = /(^|\.)s3[.-]([\w-]+\.){0,2}amazonaws\.com(\.cn)?$/
 /** The usual domains in which anyone may register a name, such as `com` and `co.uk`. */
 const PUBLIC_DOMAIN = /^([^.]*|(ac|com?|edu|gov?|net?|org?)\.[a-z]{2})$/
 
 /**
- * Amazon wants the bucket in the host name, unless its certificates cannot cover that name. Most
- * other servers have it in the path, and an IP address always does.
+ * Returns the bucket's URL. By default the bucket's name is in the host name for Amazon, unless its
+ * certificates cannot cover that name, and in the path for other servers and all IP addresses.
  */
 export function bucketUrl(bucket: string, settings: ServerSettings): URL {
   const { endpoint, region = DEFAULT_REGION, addressing = 'auto' } = settings
@@ -27,11 +27,11 @@ export function bucketUrl(bucket: string, settings: ServerSettings): URL {
 }
 
 /**
- * The bucket's address after a redirect. A request carries data and a session token, so it follows
- * only within the server's own domain, never from TLS to plain HTTP, and only to the same object.
+ * Returns the bucket's URL after a redirect. Requests carry data and a session token, so a redirect
+ * must stay in the server's own domain, name the same object, and not go from TLS to plain HTTP.
  *
  * @param key The request's key, as it is written in the path.
- * @param server The address before the first redirect. Later ones must not widen its domain.
+ * @param server The URL before the first redirect. Later redirects must stay in its domain too.
  * @returns undefined if the redirect must not be followed.
  */
 export function redirectedUrl(
@@ -64,7 +64,7 @@ function isIp({ hostname }: URL): boolean {
   return /^(\[.*\]|[\d.]+)$/.test(hostname)
 }
 
-/** Servers differ in which characters they escape. */
+/** Decodes a path for comparison, because servers differ in which characters they escape. */
 function decoded(path: string): string {
   return path.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)))
 }

@@ -6,7 +6,7 @@ import { type HttpClientResponse, messageOf, systemCode } from '@cassiopeia/env'
 import { isRegion } from './settings'
 import { textOf } from './xml'
 
-/** `reason` is the end of a sentence for the user. */
+/** What to do next about a failed request. `reason` completes an error message for the user. */
 export type Failure = { readonly reason: string } & (
   | { readonly next: 'retry'; readonly isUnreachable?: boolean; readonly isStall?: boolean }
   | {
@@ -19,7 +19,7 @@ export type Failure = { readonly reason: string } & (
   | { readonly next: 'refuse' | 'archived'; readonly advice: string }
 )
 
-/** Codes below status 500 after which the same request may succeed. */
+/** S3 error codes that come with a status below 500, but after which a retry may succeed. */
 const TRANSIENT = [
   'BadDigest',
   'ConditionalRequestConflict',
@@ -32,7 +32,7 @@ const TRANSIENT = [
   'XAmzContentSHA256Mismatch',
 ]
 const CREDENTIALS = ['ExpiredToken', 'InvalidAccessKeyId', 'InvalidToken', 'TokenRefreshRequired']
-/** The refusals of servers that take the bucket only in the host name. They share no code. */
+/** Errors of servers that need the bucket in the host name. Each vendor has its own wording. */
 const WANTS_HOST =
   /SecondLevelDomainForbidden|PathStyleDomainForbidden|virtual.host(ed)?.(style|domain)/i
 const CHECK_KEYS =
@@ -55,7 +55,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
 /** A server's text is cut to this length in messages. */
 const MESSAGE_LENGTH_MAX = 200
 
-/** S3's code of an error, such as 'NoSuchKey'. Empty if the body has none. */
+/** Returns the S3 error code in the body, such as 'NoSuchKey', or '' if there is none. */
 export function errorCodeOf({ body }: HttpClientResponse): string {
   return textOf(body.toString(), 'Code') ?? ''
 }
@@ -72,7 +72,7 @@ export function judgeResponse(response: HttpClientResponse, region: string): Fai
   }
   const { location } = headers
   if (status < 400 && location !== undefined) {
-    // The query may contain a signature.
+    // Leave out the query, which may contain a signature.
     const moved = `${reason}, and redirects to ${printable(location.split('?')[0]!)}`
     const advice = 'If that is your server, name it in AWS_ENDPOINT_URL.'
     return status === 307 || status === 308
@@ -102,7 +102,7 @@ export function judgeResponse(response: HttpClientResponse, region: string): Fai
       ? { next: 'set-clock', serverMs, reason, advice }
       : { next: 'refuse', reason, advice }
   }
-  // Servers differ in their code for a key that was revoked, or has a new secret.
+  // Go by the status: servers differ in their error code for a revoked or rotated access key.
   const isDenied = status === 401 || status === 403
   const usual = ADVICE.get(code) ?? (isDenied ? CHECK_KEYS : CHECK_SERVER)
   const advice = /\bkms\b|encryption/i.test(text) ? CHECK_ENCRYPTION : usual

@@ -1,9 +1,9 @@
 /**
- * Reads the format of AWS's files `config` and `credentials`. Pure.
+ * Parses the format of AWS's files `config` and `credentials`. Pure.
  *
- * AWS's library skips what it does not understand, and a skipped `endpoint_url` sends a user's
- * requests to Amazon. So this parser also takes what AWS's command line takes and what editors on
- * Windows write, and it reports the lines that it cannot read.
+ * AWS's SDK skips lines that it does not understand, and a skipped `endpoint_url` sends a user's
+ * requests to Amazon. So this parser also accepts what the AWS CLI accepts and what editors on
+ * Windows write, and it reports the lines that it cannot parse.
  *
  * @see https://docs.aws.amazon.com/sdkref/latest/guide/file-format.html
  */
@@ -11,9 +11,9 @@
 export interface IniLine {
   /** The section's title with single spaces, such as 'profile night'. */
   readonly section: string
-  /** In lower case, and like 's3.endpoint_url' if it is nested. Empty if the line is no setting. */
+  /** The setting's name in lower case: 's3.endpoint_url' if nested, '' if the line is invalid. */
   readonly name: string
-  /** The value, or the whole line if it is no setting. */
+  /** The setting's value, or the whole line if the line is invalid. */
   readonly text: string
   readonly number: number
 }
@@ -45,7 +45,7 @@ export function parseIni(bytes: Buffer): IniLine[] {
   return found
 }
 
-/** Windows PowerShell writes UTF-16. These files begin with ASCII, unless they have a mark. */
+/** Decodes UTF-8, or PowerShell's UTF-16, recognized by a byte order mark or a zero byte. */
 function decode(bytes: Buffer): string {
   const isBigEndian = bytes[0] === 0 || bytes[0] === 0xfe
   if (!isBigEndian && bytes[1] !== 0 && bytes[0] !== 0xff) return bytes.toString()

@@ -14,11 +14,11 @@ import {
 type Line = IniLine & Given
 
 /**
- * Adds the settings of the user's profile to those of the variables, which come first, as in AWS's
- * own tools. The profile's keys are left to AWS's chain.
+ * Completes `settings` from the user's AWS profile. Environment variables take precedence, as in
+ * AWS's own tools. The profile's access keys are left to AWS's credential provider chain.
  *
  * @throws CassioError CASSIO_CONFIG if a setting that would be used is malformed, or if the profile
- *   may name a server and cannot be read. Requests would go to Amazon otherwise.
+ * may name a server and cannot be read. Requests would go to Amazon otherwise.
  */
 export async function withProfile(
   settings: ServerSettings,
@@ -35,7 +35,7 @@ export async function withProfile(
       const lines = parseIni(await files.read(path))
       return lines.map((line) => ({ ...line, source: `line ${line.number} of ${path}` }))
     } catch (error) {
-      // A service often runs with the home of another user, and has no use for a profile.
+      // A service often runs with another user's unreadable home directory, and needs no profile.
       const matters = needsEndpoint && (given ?? chosen) !== undefined
       if (!matters || ['ENOENT', 'ENOTDIR'].includes(systemCode(error) ?? '')) return []
       const advice = 'Let this user read it, or set AWS_ENDPOINT_URL.'
@@ -45,13 +45,13 @@ export async function withProfile(
   const config = await read('AWS_CONFIG_FILE', '~/.aws/config')
   const credentials = await read('AWS_SHARED_CREDENTIALS_FILE', '~/.aws/credentials')
   const name = chosen ?? 'default'
-  // Later lines win. A title without the word "profile" is a common mistake in `config`.
+  // Later lines win. `[name]` for `[profile name]` is a common mistake in `config`: accept it.
   const profile = [
     ...inSection(config, name),
     ...inSection(config, `profile ${name}`),
     ...inSection(credentials, name),
   ]
-  // The lines below a broken title belong to another section, and may be this profile's.
+  // A malformed section title may be meant for this profile, and would hide its `endpoint_url`.
   const broken = config.find(
     ({ name: key, text }) => key === '' && text.includes('[') && text.includes(name),
   )
@@ -62,7 +62,7 @@ export async function withProfile(
   const caFile = find(profile, 'ca_bundle')
   return {
     endpoint: needsEndpoint ? endpointOf(profile, config) : settings.endpoint,
-    // It is only a first guess, so a malformed one need not stop a backup.
+    // The region is only a first guess, so a malformed region is ignored and stops no backup.
     region: settings.region ?? (region !== undefined && isRegion(region) ? region : undefined),
     addressing: settings.addressing ?? parseAddressing(find(profile, 's3.addressing_style')),
     caFile:

@@ -14,7 +14,7 @@ import { type S3Ports, S3Requests } from './s3-requests'
 import type { Variables } from './settings'
 import { elementsOf, textOf } from './xml'
 
-/** A page has at most 1,000 keys of 1,024 bytes, each escaped. */
+/** A page of a listing has at most 1,000 keys of 1,024 bytes each, which XML escaping inflates. */
 const LISTING_BYTES_MAX = 8 * 1024 * 1024
 const DONE = Object.freeze({ result: undefined })
 
@@ -32,7 +32,7 @@ export class S3Bucket implements Bucket {
 
   async put(name: string, body: Buffer, options: BucketCallOptions = {}): Promise<void> {
     checkObject(name, body)
-    // Without an ETag the answer is from some other web server.
+    // S3 always sends an ETag. A 200 without it comes from some other web server.
     const accept = ({ status, headers }: HttpClientResponse) =>
       status === 200 && headers.etag !== undefined ? DONE : undefined
     await this.requests.send(
@@ -44,7 +44,7 @@ export class S3Bucket implements Bucket {
   async get(name: string, options: GetOptions = {}): Promise<Buffer | undefined> {
     checkName(name)
     const { range } = options
-    // HTTP has no empty range.
+    // HTTP cannot express an empty range, so ask for at least one byte.
     const last = range && range.offset + Math.max(1, range.length) - 1
     return this.requests.send(
       {
@@ -62,7 +62,7 @@ export class S3Bucket implements Bucket {
     for await (const { objects } of this.pages(folder, {}, options)) {
       for (const { name: key, bytes } of objects) {
         const name = key.slice(this.prefix.length)
-        // Consoles make a folder as an empty object whose key ends with a slash.
+        // Web consoles create a folder as an empty object whose key ends with a slash.
         if (isOwnName(name) && !name.endsWith('/')) yield { name, bytes }
       }
     }
@@ -117,7 +117,7 @@ export class S3Bucket implements Bucket {
   }
 }
 
-/** A 404 of a proxy, or for a missing bucket, says nothing about the object. */
+/** Whether the object is missing. A 404 from a proxy, or for a missing bucket, does not count. */
 function isMissing(response: HttpClientResponse): boolean {
   return response.status === 404 && errorCodeOf(response) === 'NoSuchKey'
 }
@@ -139,18 +139,17 @@ function acceptObject(
   return isRight ? { result: body.subarray(0, length) } : undefined
 }
 
-/** One answer to ListObjectsV2. Names are whole keys. */
 interface ListingPage {
   readonly objects: readonly ListedObject[]
   readonly folders: readonly string[]
-  /** The token for the next page. A page may be empty although there is one. */
+  /** The token for the next page, if any. Even an empty page may have a next page. */
   readonly next: string | undefined
 }
 
 /**
- * A listing that seems complete and is not would let retention delete what a chain needs. So a
- * page counts only if it is whole and says whether it is the last.
- * @returns undefined for anything else.
+ * Parses a page of a listing. If a truncated listing passed as complete, backup retention could
+ * delete objects that backups still need. So a page must be whole and say whether it is the last.
+ * @returns undefined for any other text.
  */
 export function parseListing(xml: string): ListingPage | undefined {
   if (!xml.trimEnd().endsWith('</ListBucketResult>')) return undefined

@@ -18,26 +18,26 @@ import { type Failure, judgeError, judgeResponse } from './failures'
 import { S3Route } from './s3-route'
 import { readSettings, type S3Settings, type Variables } from './settings'
 
-/** A call is given up once its stalls and pauses add up to this time. */
+/** A call fails once its stalls and its backoff pauses add up to this time. */
 const IDLE_MS_MAX = 300_000
-/** With the pauses below, a server that fails at once is tried for about a minute. */
+/** With the backoff below, a server that fails immediately is retried for about a minute. */
 const ATTEMPTS_MAX = 11
-/** A server that has never answered is most likely a mistyped address, so it is given up sooner. */
+/** Fewer attempts for a server that has never answered: its address is probably mistyped. */
 const FIRST_ATTEMPTS_MAX = 4
 const PAUSE_MIN_MS = 200
 const PAUSE_MAX_MS = 20_000
 /** An attempt ends when no byte has moved for this long. Each stall of a call doubles the time. */
 const STALL_MS = 20_000
 /**
- * The end of an upload leaves the system's buffer unseen, which looks like a stall. So an upload
- * also gets the time that Linux's largest buffer needs at 32 KiB a second.
+ * We see no progress while the end of an upload drains from the socket's send buffer. So an upload
+ * may also stall for the time that Linux's largest buffer needs to drain at 32 KiB a second.
  */
 const BUFFERED_BYTES_MAX = 4 * 1024 * 1024
 const BUFFERED_BYTES_PER_MS = 33
-/** From this size on, a round trip costs less than a body that is sent in vain. */
+/** Bodies this large use `Expect: 100-continue`: a round trip costs less than a wasted upload. */
 const EXPECT_BYTES_MIN = 1024 * 1024
 const REDIRECTS_MAX = 3
-/** Room for the document of an error. */
+/** The bytes that a response may have beyond `bytesMax`, so that an XML error document fits. */
 const ERROR_BYTES_MAX = 64 * 1024
 const USER_AGENT = `cassiopeia/${(require('../../package.json') as { version: string }).version}`
 
@@ -52,13 +52,12 @@ export interface S3Request<Result> {
   readonly key: string
   readonly query?: Readonly<Record<string, string>>
   readonly headers?: Readonly<Record<string, string>>
-  /** The content of a new object. */
   readonly body?: Buffer
-  /** The size of the largest right answer. */
+  /** The size of the largest valid response body. */
   readonly bytesMax: number
   /** The request's purpose, for messages: "read s3://…". */
   readonly action: string
-  /** Returns undefined for an error, and for a success that cannot be right. */
+  /** Extracts the result. Returns undefined for an error response or an implausible success. */
   accept(response: HttpClientResponse): { readonly result: Result } | undefined
 }
 
@@ -71,16 +70,16 @@ interface Call<Result> {
   readonly deadlineMs: number
   readonly signal: AbortSignal | undefined
   stallMs: number
-  /** Whether the chain must look for credentials anew. */
+  /** Whether the next attempt must refresh the credentials instead of using cached ones. */
   renews: boolean
 }
 
 /**
- * Signs, sends and repeats the requests to one bucket. All of them are idempotent.
+ * Signs, sends and retries the requests to one bucket. All requests are idempotent.
  *
- * An attempt may take any time while bytes move. Each kind of refusal that has a remedy is mended
- * once in a call: old credentials, a wrong clock, region or form of the address, and the header
- * `Expect`.
+ * An attempt may take any time as long as bytes move. Some refusals have a remedy, which `mend`
+ * applies at most once per call and kind: expired credentials, clock skew, a wrong region, a server
+ * that wants the bucket in the host name, and a server that refuses the `Expect` header.
  */
 export class S3Requests {
   private readonly settings: S3Settings
@@ -122,7 +121,7 @@ export class S3Requests {
       return result
     } catch (error) {
       route.forgetAuthorities()
-      // The user may correct the profile. Once it has worked, the process stays with that server.
+      // Until a call succeeds, reread the AWS profile after a failure: the user may correct it.
       if (!this.hasSucceeded) this.route = undefined
       throw error
     }
@@ -168,8 +167,8 @@ export class S3Requests {
   }
 
   /**
-   * Buckets with Object Lock require Content-MD5, and every server knows it. It is signed, so TLS
-   * makes a second hash of the body unnecessary.
+   * Returns the headers of an upload. Object Lock requires Content-MD5, and every server supports
+   * it. That header is signed, so over TLS the body needs no SHA-256 as well.
    */
   private async headersOf(body: Buffer, url: URL): Promise<Record<string, string>> {
     const { timers } = this.ports
@@ -185,7 +184,7 @@ export class S3Requests {
     }
   }
 
-  /** Redirects are temporary, so each attempt begins at the bucket's own address. */
+  /** Sends the request and follows redirects. They are temporary, so they are not remembered. */
   private async attempt<Result>(call: Call<Result>): Promise<Outcome<Result>> {
     const credentials = await this.credentials(call)
     if ('next' in credentials) return credentials
@@ -257,12 +256,12 @@ export class S3Requests {
       return found ?? { next: 'retry', reason: 'the search for credentials takes too long' }
     } catch (error) {
       const reason = `no credentials (${messageOf(error).split('\n')[0]})`
-      // The service that gave credentials may be down for a moment, or their file half written.
+      // The credential service may be down for a moment, or a credentials file half written.
       return this.hasAnswered ? { next: 'retry', reason } : { next: 'refuse', reason, advice }
     }
   }
 
-  /** @returns whether the next attempt may fare better. */
+  /** Applies the remedy for `failure`. Returns whether another attempt is worth making. */
   private mend(call: Call<unknown>, failure: Failure): boolean {
     const { route } = call
     switch (failure.next) {
@@ -286,7 +285,7 @@ export class S3Requests {
   }
 }
 
-/** A proxy may have been set for other programs, so every failure names it. */
+/** Names the proxy in a failure's advice: the user may have set it only for other programs. */
 function adviceOnProxy(route: S3Route): string {
   const { url } = route
   const proxy = route.proxyFor(url)
@@ -299,7 +298,7 @@ function encodeKey(key: string): string {
   return key.split('/').map(encode).join('/')
 }
 
-/** Signatures need RFC 3986, which reserves five more characters than JavaScript does. */
+/** Percent-encodes by RFC 3986, as signatures require. `encodeURIComponent` misses `!'()*`. */
 function encode(text: string): string {
   const escaped = (mark: string): string => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`
   return encodeURIComponent(text).replace(/[!'()*]/g, escaped)

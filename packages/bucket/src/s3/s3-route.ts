@@ -5,7 +5,7 @@ import { refuse, type ServerSettings, type Variables } from './settings'
 
 /** How requests reach a bucket: the user's settings, and what the server has corrected since. */
 export class S3Route {
-  /** The difference of the server's clock from ours. */
+  /** The server's clock minus ours. */
   clockOffsetMs = 0
   /** False once a server or a proxy has refused the header `Expect`. */
   mayExpect = true
@@ -18,7 +18,7 @@ export class S3Route {
     private readonly files: UserFiles | undefined,
   ) {}
 
-  /** @throws CassioError as `withProfile`. */
+  /** Adds the user's AWS profile to `given`. @throws CassioError like `withProfile`. */
   static async find(
     bucket: string,
     given: ServerSettings,
@@ -41,7 +41,7 @@ export class S3Route {
     this.settings = { ...this.settings, region }
   }
 
-  /** @returns false if the user has chosen the path, or the bucket cannot be in a host name. */
+  /** Switches to virtual-host addressing. False if the settings or the bucket's name forbid it. */
   moveBucketToHost(): boolean {
     const { bucket, settings } = this
     const moved = { ...settings, addressing: 'virtual' } as const
@@ -64,7 +64,7 @@ export class S3Route {
     }
   }
 
-  /** The authorities to trust, in PEM. @throws CassioError CASSIO_CONFIG */
+  /** The certificate authorities to trust, in PEM. @throws CassioError CASSIO_CONFIG */
   async authorities(): Promise<string | undefined> {
     const { caFile } = this.settings
     if (caFile === undefined || this.files === undefined) return undefined
@@ -77,7 +77,7 @@ export class S3Route {
     }
   }
 
-  /** Makes the next request read the file again, which may have been renewed. */
+  /** Makes the next request reread the CA file, which may have been renewed. */
   forgetAuthorities(): void {
     this.ca = undefined
   }

@@ -3,7 +3,7 @@ import { CassioError } from '@cassiopeia/protocol'
 
 export type Variables = Readonly<Record<string, string | undefined>>
 
-/** A setting as the user wrote it. `source` names its place for messages. */
+/** A setting as the user wrote it. `source` names the variable or file line, for messages. */
 export interface Given {
   readonly text: string
   readonly source: string
@@ -12,19 +12,18 @@ export interface Given {
 /** Where a request names the bucket: in the path, in the host name, or as the server asks. */
 export type Addressing = (typeof ADDRESSINGS)[number]
 
-/** The settings that both the variables and a profile may have. */
+/** The settings that may come from environment variables or from an AWS profile. */
 export interface ServerSettings {
-  /** Another server than Amazon's. */
+  /** The server's URL, if the server is not Amazon's. */
   readonly endpoint?: URL | undefined
-  /** The first guess. A server that names the bucket's region corrects it. */
+  /** A first guess, which is replaced if the server reports another region for the bucket. */
   readonly region?: string | undefined
   readonly addressing?: Addressing | undefined
   readonly caFile?: Given | undefined
 }
 
-/** The settings in the environment variables. */
 export interface S3Settings extends ServerSettings {
-  /** Absent if AWS's chain is to find them. */
+  /** Undefined if AWS's credential provider chain has to find the credentials. */
   readonly credentials: AwsCredentials | undefined
   /** The headers that choose the storage class and the encryption of new objects. */
   readonly objectHeaders: Readonly<Record<string, string>>
@@ -32,10 +31,10 @@ export interface S3Settings extends ServerSettings {
 
 const ADDRESSINGS = ['auto', 'path', 'virtual'] as const
 const ENCRYPTIONS = ['AES256', 'aws:kms', 'aws:kms:dsse'] as const
-/** Objects of these classes cannot be read until they are restored. */
+/** Objects of these storage classes cannot be read until they are restored. */
 const ARCHIVES = ['GLACIER', 'DEEP_ARCHIVE']
 
-/** A secret that was made with `echo`, or a file with CRLF, leaves white space at the end. */
+/** Reads a variable and trims it: `echo` and CRLF files leave white space after a secret. */
 export function variable(variables: Variables, name: string): Given | undefined {
   const text = variables[name]?.trim()
   return text ? { text, source: name } : undefined
@@ -74,7 +73,10 @@ export function parseAddressing(given: Given | undefined): Addressing | undefine
   return given && oneOf(ADDRESSINGS, given)
 }
 
-/** A region becomes part of a host name, so a server must not be able to name another host. */
+/**
+ * Validates a region. It becomes part of a host name, so a server that reports a region must not be
+ * able to name another host with it.
+ */
 export function isRegion(text: string): boolean {
   return /^[\w-]{1,40}$/.test(text)
 }
@@ -93,7 +95,7 @@ function credentialsOf(read: (name: string) => string | undefined): AwsCredentia
   return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) }
 }
 
-/** Each server has classes of its own, so there is no list to check against. */
+/** Each server has its own storage classes, so there is no list to check the name against. */
 function storageHeaders(given: Given | undefined): Record<string, string> {
   if (given === undefined) return {}
   const { text, source } = given

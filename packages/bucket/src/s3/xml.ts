@@ -1,4 +1,4 @@
-/** Reads S3's two documents, the error and the listing. Neither nests an element in itself. */
+/** Parses S3's error and listing documents. Neither nests elements of the same name. */
 
 const ENTITIES: ReadonlyMap<string, string> = new Map(
   Object.entries({ amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }),

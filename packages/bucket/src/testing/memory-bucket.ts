@@ -1,7 +1,7 @@
 import type { Bucket, GetOptions, ListedObject } from '../bucket'
 import { checkFolder, checkName, checkObject } from '../names'
 
-/** The model of a bucket, for tests. They may change `objects`. */
+/** An in-memory bucket for tests, which may change `objects` directly. */
 export class MemoryBucket implements Bucket {
   readonly objects: Map<string, Buffer> = new Map()
 

@@ -7,7 +7,7 @@ import {
   type Simulation,
 } from '@cassiopeia/env'
 
-/** The faults. Numbers from 0 to 1 are the share of requests that it happens to. */
+/** The faults to inject. A number from 0 to 1 is the share of requests that the fault hits. */
 export interface S3Faults {
   /** Connections are refused. */
   isDown?: boolean
@@ -37,7 +37,7 @@ export interface SimS3Request {
 }
 
 const ORIGIN = 'http://s3.test:9000'
-/** S3 refuses a request whose time differs more from its own. */
+/** S3 refuses a request whose timestamp is further than this from the server's clock. */
 const SKEW_MAX_MS = 15 * 60_000
 /** A slow transfer makes progress this often. */
 const TRANSFER_STEP_MS = 5_000
@@ -49,10 +49,10 @@ export class SimS3 {
   /** The keys of the objects that a lifecycle rule has archived. */
   readonly archived: Set<string> = new Set()
   faults: S3Faults = {}
-  /** The most entries in a page of a listing. It is small, so that every test meets pages. */
+  /** The most entries in a page of a listing. It is small, so that tests exercise paging. */
   pageEntriesMax = 7
   region = 'us-east-1'
-  /** Called before a request has its effect, which waits for the result. */
+  /** Called and awaited before a request takes effect. */
   onRequest: ((request: SimS3Request) => void | Promise<void>) | undefined
   /** The environment variables that lead to this server. */
   readonly variables: Readonly<Record<string, string>>
@@ -164,7 +164,7 @@ export class SimS3 {
     return answer(200, tag('ListBucketResult', entries.join('') + end))
   }
 
-  /** A copy, which has a wrong byte with the given chance. */
+  /** Returns a copy of `bytes`, in which one bit is flipped with the given probability. */
   private damaged(bytes: Buffer, chance: number | undefined): Buffer {
     const copy = Buffer.from(bytes)
     if (copy.length > 0 && this.happens(chance)) copy[this.random.below(copy.length)]! ^= 0x10

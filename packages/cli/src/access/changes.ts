@@ -2,7 +2,7 @@ import { type AccessAnswer, invalid } from '@cassiopeia/protocol'
 import { renderValue } from '../output/value'
 import type { VerbCall, VerbOutcome } from '../verbs/verb'
 
-/** Helpers for the verbs that change users, tokens and the TLS mode. */
+/** Helpers for the commands that change users, tokens and the TLS mode. */
 
 /** Prints the outcome of a change, and names the members that have not confirmed it. */
 export async function reportChange(
@@ -21,14 +21,14 @@ export async function reportChange(
 }
 
 /**
- * Parses the first operand as one of its choices.
+ * Returns the first operand, which must be one of the verb's actions.
  * @throws CassioError CASSIO_INVALID
  */
 export function parseAction({ input }: VerbCall): string | undefined {
   const [given] = input.operands
   const choices = input.verb.operands[0]!.choices!
   if (given === undefined || choices.includes(String(given))) return given?.toString()
-  // A token in this place must not appear in the error.
+  // A long operand may be a token, which must not appear in the error.
   const shown = given.length > 20 ? '' : ` ${renderValue(given)}`
   throw invalid(`${input.verb.name} has no action${shown}; it has ${choices.join(', ')}`)
 }

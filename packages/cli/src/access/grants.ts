@@ -18,7 +18,6 @@ export async function showWhoami({ connect, request, print }: VerbCall): Promise
   return 'found'
 }
 
-/** `grant NAME KIND [PREFIX]`. */
 export async function runGrant(call: VerbCall): Promise<VerbOutcome> {
   const { name, grant } = parseGrant(call)
   const answer = await (await call.connect()).access.grant(name, grant, call.request)
@@ -29,11 +28,10 @@ export async function runGrant(call: VerbCall): Promise<VerbOutcome> {
   return 'found'
 }
 
-/** `revoke NAME KIND [PREFIX]`. */
 export async function runRevoke(call: VerbCall): Promise<VerbOutcome> {
   const { name, grant } = parseGrant(call)
   const { access } = await call.connect()
-  // A request that was sent twice reports no change, so the list says whether there was a grant.
+  // List the grants first: if the revoke is retried, its answer wrongly reports no change.
   const user = (await access.users(call.request)).users.find((each) => each.name === name)
   const answer = await access.revoke(name, grant, call.request)
   const kept = user?.grants.filter((each) => !isSame(each, grant)) ?? []

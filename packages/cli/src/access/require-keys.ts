@@ -5,11 +5,11 @@ import type { TextOrBytes } from '../shell/parse'
 import type { VerbCall } from '../verbs/verb'
 
 /**
- * Refuses a verb that promises all keys with a prefix to a user that may use only some. Nodes limit
- * a scan to the readable keys, so an export would be incomplete without any error.
+ * Checks that the user may use all keys with a prefix, for commands that must cover them all. Nodes
+ * limit a scan to the readable keys, so an export would otherwise be silently incomplete.
  *
  * @param kind 'write' includes reading.
- * @param what The verb or option, for the error.
+ * @param what The command or option, for the error.
  * @returns what the user may do.
  * @throws CassioError CASSIO_FORBIDDEN
  */

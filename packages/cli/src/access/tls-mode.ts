@@ -4,7 +4,6 @@ import { describeUnready, renderTls, tlsOfMembers } from '../output/tls'
 import type { VerbCall, VerbOutcome } from '../verbs/verb'
 import { allowOptions, parseAction, reportChange } from './changes'
 
-/** `tls [require|optional]`. */
 export async function runTls(call: VerbCall): Promise<VerbOutcome> {
   const action = parseAction(call)
   allowOptions(call, action === 'require' ? ['yes'] : [])

@@ -12,7 +12,6 @@ const CLOCK_SLACK_MS = 5_000
 /** The options that restrict a token. */
 const LIMITS = Object.freeze(['expires', 'read-only', 'prefix', 'keyspace', 'from', 'certificate'])
 
-/** `token [ACTION] [TOKEN]`, for the tokens of users. */
 export function runTokenVerb(call: VerbCall): Promise<VerbOutcome> {
   const action = parseAction(call)
   if (action === undefined) return issue(call)

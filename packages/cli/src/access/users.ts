@@ -16,7 +16,6 @@ const OPTIONS_OF: Readonly<Record<string, readonly string[]>> = Object.freeze({
   certificate: ['off'],
 })
 
-/** `users [ACTION] [NAME]`. */
 export async function runUsers(call: VerbCall): Promise<VerbOutcome> {
   const { input, request } = call
   const action = parseAction(call)
@@ -115,7 +114,7 @@ function readLimits({ input }: VerbCall): UserLimits | undefined {
   )
 }
 
-/** Advises after an unknown outcome, because a generated password is lost with the answer. */
+/** If the outcome is unknown, says how to get a new password: a generated one would be lost. */
 function adviseIfUnsure(error: CassioError, { note }: VerbCall, name: string): never {
   if (error.applied === 'unknown') {
     note(`The change may have been made. For a new password, type: cassio users password ${name}`)
@@ -125,7 +124,7 @@ function adviseIfUnsure(error: CassioError, { note }: VerbCall, name: string): n
 
 async function remove(call: VerbCall, name: string): Promise<VerbOutcome> {
   const { access } = await call.connect()
-  // A request that was sent twice reports no change, so the list says whether there was a user.
+  // List the users first: if the removal is retried, its answer wrongly reports no change.
   const existed = (await access.users(call.request)).users.some((user) => user.name === name)
   const answer = await access.removeUser(name, call.request)
   if (existed || answer.changed > 0) return reportChange(call, `${name} was removed`, answer)

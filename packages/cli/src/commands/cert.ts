@@ -32,7 +32,7 @@ export interface CreateFlags {
   readonly dir: string
   readonly days: string
   readonly caKey?: string
-  /** The name of the files, without their endings. */
+  /** The name of the files, without their extensions. */
   readonly name?: string
   readonly json?: boolean
 }
@@ -61,7 +61,6 @@ export async function printAuthorities(flags: CaFlags, io: Io): Promise<number> 
   return ExitCode.ok
 }
 
-/** `cassio cert create-ca`. */
 export function createCa(flags: CreateFlags, io: Io): Promise<number> {
   const made = createAuthority({ days: parseDays(flags) })
   const advice = () =>
@@ -70,7 +69,6 @@ export function createCa(flags: CreateFlags, io: Io): Promise<number> {
   return save(made, { name: 'ca', keyPath: flags.caKey }, flags, io, advice)
 }
 
-/** `cassio cert create-node ADDRESS…`. */
 export async function createNode(
   addresses: readonly string[],
   flags: CreateFlags,
@@ -82,7 +80,6 @@ export async function createNode(
   return save(made, { name }, flags, io, (files) => `Start the node with: ${files}`)
 }
 
-/** `cassio cert create-client USER`. */
 export async function createClient(user: string, flags: CreateFlags, io: Io): Promise<number> {
   if (!isUserName(user) || user === ROOT_USER) {
     throw configError(`${JSON.stringify(user)} cannot be the name of a user with a certificate`)
@@ -130,8 +127,8 @@ async function sign(
 }
 
 /**
- * Writes both files or neither, and never replaces one.
- * @param advise Gets the flags that name the files.
+ * Writes the certificate and its key: both files or neither. Never replaces a file.
+ * @param advise Builds the closing advice from the flags that name the files.
  */
 async function save(
   made: CertifiedKey,

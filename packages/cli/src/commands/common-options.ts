@@ -1,8 +1,6 @@
 import { type Command, Option } from 'commander'
 import { environmentName } from './node-flags'
 
-/** Options that several commands share. */
-
 export function withEnvironment(flags: string, name: string, summary: string): Option {
   return new Option(flags, summary).env(environmentName(name))
 }
@@ -27,7 +25,7 @@ export function logLevelOption(): Option {
   )
 }
 
-/** Lets a flag with a list be repeated. */
+/** Joins the values of a repeated flag into one comma-separated list. */
 export function addToList(text: string, before: string | undefined): string {
   return before === undefined ? text : `${before},${text}`
 }

@@ -22,12 +22,11 @@ const NO_CLUSTER_ADVICE =
   'No cluster is running in this folder. Start one with cassio cluster start --detach, or name a node of ' +
   'another cluster with --contact.'
 
-/** Enough for a cluster that is starting, and short enough to wait for an error. */
+/** Long enough for a cluster that is starting, and short enough to report an error quickly. */
 const CONNECT_TIMEOUT_MS = 2_000
 /** With --failover a request must outlast the 5 s after which the client leaves its datacenter. */
 const FAILOVER_TIMEOUT_MS = 12_000
 
-/** Flags and environment variables that say how to reach the cluster. */
 export interface ConnectFlags extends LoginFlags {
   /** The settings file of a node. */
   readonly config?: string
@@ -40,7 +39,7 @@ export interface ConnectFlags extends LoginFlags {
 
 export interface ConnectSettings extends Credentials {
   readonly contactPoints: string[]
-  /** Advice for when none of them can be reached, if there is any. */
+  /** Advice to show if no contact point can be reached. */
   readonly advice?: string
   readonly datacenter?: string
   readonly failover?: readonly string[]
@@ -102,8 +101,8 @@ export async function findConnection(
 const LOGIN_VARIABLE = /^CASSIO_(USER|PASSWORD|TOKEN|TLS)/
 
 /**
- * Finds the cluster to use without --contact: the node of the settings file; without one, a cluster
- * nearby; and if there is none, the service on this machine.
+ * Finds the cluster to use without --contact. In order: the node of the --config file, a local
+ * cluster found from the current directory, or the system service on this machine.
  *
  * @throws CassioError CASSIO_CONFIG
  */
@@ -148,7 +147,7 @@ export function openClient(settings: ConnectSettings, more: ClientOptions = {}):
   return { client, connected: connect(), reconnect: connect }
 }
 
-/** Makes a command that keeps running say when its login ends, and when it has a new one. */
+/** Logs when the login of a long-running command ends, and when it has logged in again. */
 export function logLogins(client: CassioClient, logger: Pick<Logger, 'info' | 'warn'>): void {
   let isLoggedOut = false
   let lastFailure = ''

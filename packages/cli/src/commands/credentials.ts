@@ -7,14 +7,14 @@ import { configError, readNodeSecrets, readSecret, readSecretFile } from './secr
 /**
  * Decides how a command logs in. The first of these that is given counts:
  *
- * 1. flags: `--token-file`, `--user`, `--secret-file`, `--tls-cert`;
- * 2. variables with a token or a user;
- * 3. variables with the secret;
- * 4. the variable with a client certificate;
- * 5. the secret of the cluster nearby, or of the settings file.
+ * 1. the flags `--token-file`, `--user`, `--secret-file` and `--tls-cert`;
+ * 2. environment variables with a token or a user;
+ * 3. environment variables with the cluster's secret, which logs in as root;
+ * 4. the environment variable with a client certificate;
+ * 5. the secret of a local cluster near the current directory, or of the settings file.
  *
- * So a command that names a user never runs as root. The variables for certificates come after
- * those for the secret, because a node's container has them for the node.
+ * So a command that names a user never runs as root. The secret comes before the certificate,
+ * because in a node's container the certificate variables hold the node's own certificate.
  */
 
 export interface LoginFlags {
@@ -27,7 +27,7 @@ export interface LoginFlags {
   readonly tlsCert?: string | undefined
   readonly tlsKey?: string | undefined
   readonly tlsServername?: string | undefined
-  /** The user whose tokens `cassio token` is about. It logs in if nothing else does. */
+  /** The user whose tokens `cassio token` manages. Also the login, if no other is given. */
   readonly subject?: string | undefined
 }
 
@@ -35,7 +35,7 @@ export interface Credentials extends Pick<ClientOptions, 'secret' | 'user'> {
   readonly password?: string | undefined
   readonly token?: string | undefined
   readonly tls?: boolean | ClientTlsOptions | undefined
-  /** Functions for those of the above that come from files. A client gets these instead. */
+  /** Functions that read the above from their files again. A client gets these instead. */
   readonly fromFiles?: Pick<ClientOptions, 'password' | 'token' | 'tls'> | undefined
 }
 
@@ -97,7 +97,7 @@ function tlsFromFiles(
 /**
  * Returns a function that gives `first` once, and then reads the files again at each call. They are
  * opened by their paths, so a file may be replaced by a rename or a new symbolic link.
- * @returns undefined unless `areFiles`.
+ * @returns undefined unless the paths can be read again: see `areFiles`.
  */
 export function readingAgain<Value>(
   paths: readonly (string | undefined)[],
@@ -215,7 +215,7 @@ export async function readTlsFile(
 }
 
 /**
- * Finds the CAs of a cluster without `--tls-ca`: its file, or else those of a secret at hand.
+ * Finds the cluster's CAs without `--tls-ca`: from its CA file, or derived from a readable secret.
  * @returns undefined if there is neither. The public CAs then apply.
  */
 async function findAuthorities(
@@ -230,7 +230,7 @@ async function findAuthorities(
     const secretFile = flags.secretFile ?? nearby?.secretFile
     found = readNodeSecrets({ secretFile, secretFileAlso: nearby?.secretFileAlso }, environment)
   } catch {
-    // Users need not be able to read the secret.
+    // An ordinary user may not be allowed to read the secret.
     return undefined
   }
   const { secret, secretsAlso = [] } = found

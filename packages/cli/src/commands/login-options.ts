@@ -48,7 +48,7 @@ export const CONNECT_OPTIONS: readonly VerbOption[] = Object.freeze([
   ...LOGIN_OPTIONS,
 ])
 
-/** Turns `--user ryan get KEY` into `get --user ryan KEY`: other tools take these flags first. */
+/** Turns `--user ryan get KEY` into `get --user ryan KEY`, as other tools accept that order. */
 export function withCommandFirst(args: readonly string[]): readonly string[] {
   let at = 0
   for (;;) {

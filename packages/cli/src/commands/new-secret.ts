@@ -9,7 +9,6 @@ export function newSecret(): string {
   return randomBytes(SECRET_BYTES).toString('hex')
 }
 
-/** `cassio secret`. */
 export async function runSecret(flags: { readonly json?: boolean }, io: Io): Promise<number> {
   const secret = newSecret()
   await write(io, `${flags.json ? JSON.stringify({ secret }) : secret}\n`)

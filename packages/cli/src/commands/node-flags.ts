@@ -70,7 +70,7 @@ const ADDRESSES: readonly string[] = Object.freeze(['listen', 'members', 'join',
 /** Options that name files. In a settings file these are relative to its directory. */
 const PATHS: readonly string[] = Object.freeze(['auditLog', 'tlsCert', 'tlsKey', 'tlsCa'])
 
-/** The ways in which a node gets its cluster. One is needed; only the first two go together. */
+/** The ways in which a node finds its cluster. One is required; `found` excludes the others. */
 const WAYS = Object.freeze(['members', 'join', 'found'] as const)
 
 export function nodeFlags(table: NodeOptionTable): NodeFlag[] {
@@ -154,8 +154,8 @@ function waysIn(texts: Readonly<Record<string, unknown>>): string[] {
 }
 
 /**
- * `members`, `join` and `found` act as one setting: if `upper` sets one of them, those in
- * `lower` are dropped. Pure.
+ * Treats `members`, `join` and `found` as one setting: if the higher-priority source `upper` sets
+ * any of them, all three are dropped from `lower`. Pure.
  */
 export function withoutOverruled<Texts extends Readonly<Record<string, unknown>>>(
   lower: Texts,
@@ -204,7 +204,6 @@ function parseSwitch(text: string): boolean {
   throw new RangeError(`expected true or false, not ${JSON.stringify(text)}`)
 }
 
-/** Splits `a,b,c`. Spaces around the parts and empty parts are dropped. */
 export function splitList(text: string): string[] {
   const parts = text.split(',').map((part) => part.trim())
   return parts.filter((part) => part !== '')

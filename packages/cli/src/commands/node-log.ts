@@ -52,7 +52,7 @@ export function openNodeLog(flags: LogFlags, io: Io): NodeLog {
   return {
     logger,
     isWatched,
-    // A program that started the node gets errors as messages.
+    // A parent process with an IPC channel gets errors as messages instead.
     isElsewhere: file !== undefined && process.send === undefined,
     announcements: isForProgram ? 'json' : logShowsAnnouncements ? 'none' : 'sentences',
     reopen: () => reopen(file, logger),

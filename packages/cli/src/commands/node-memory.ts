@@ -1,9 +1,9 @@
 /**
- * Prepares the process of `cassio node` for the memory that the node has.
+ * Tunes the process of `cassio node` to the node's memory budget.
  *
- * glibc raises its threshold for mapping memory whenever a large buffer is freed. It then takes
- * such buffers from its heap and keeps their memory, for which a small node has no space. Only the
- * environment at the start of a process can fix the threshold, so a small node starts again.
+ * glibc raises its mmap threshold whenever a large buffer is freed. It then allocates such buffers
+ * from its heap and keeps their memory, which a small node cannot afford. The threshold can be
+ * fixed only by an environment variable at process start, so a small node restarts itself.
  */
 import { statSync } from 'node:fs'
 import { collectWhenIdle, keepHeapTight, type Logger, NodeUsage, usesGlibc } from '@cassiopeia/env'
@@ -14,12 +14,12 @@ import { splitList } from './node-flags'
 export type Total = Pick<Node['context']['settings']['memory'], 'totalBytes' | 'source'>
 type Flags = Readonly<Record<string, string | undefined>>
 
-/** With a lower total, there is no space for the garbage that V8 and glibc would keep. */
+/** A node with less memory cannot afford the garbage that V8 and glibc would keep. */
 const TIGHT_BYTES = 2 ** 30
-/** glibc's own first threshold. */
+/** The environment that fixes glibc's mmap threshold at its initial value. */
 export const MMAP_THRESHOLD = Object.freeze({
   MALLOC_MMAP_THRESHOLD_: '131072',
-  // glibc may remove its variable for a program with privileges, which must not restart for ever.
+  // Prevents a restart loop: glibc may remove its own variable for a privileged program.
   CASSIO_HAS_THRESHOLD: '1',
 })
 
@@ -28,14 +28,14 @@ export function tuneMemory(total: Total): void {
   if (total.totalBytes < TIGHT_BYTES) keepHeapTight()
 }
 
-/** Whether a node with this total needs `MMAP_THRESHOLD`. A share of the machine is no hard limit. */
+/** Whether a node needs `MMAP_THRESHOLD`. Not if its total is only a share of the machine's RAM. */
 export function needsMmapThreshold(total: Total, environment: Io['environment']): boolean {
   if (total.totalBytes >= TIGHT_BYTES || total.source === 'machine') return false
   const { MALLOC_MMAP_THRESHOLD_: threshold, GLIBC_TUNABLES: tunables = '' } = environment
   return !threshold && !tunables.includes('glibc.malloc.mmap_threshold=')
 }
 
-/** Whether this process must start again with `MMAP_THRESHOLD`. Warns if it should, and cannot. */
+/** Whether this process must restart with `MMAP_THRESHOLD`. Warns if it should, but cannot. */
 export function mustRestart(total: Total, flags: Flags, io: Io, logger: Logger): boolean {
   if (!needsMmapThreshold(total, io.environment) || !usesGlibc()) return false
   const isFirst = io.environment.CASSIO_HAS_THRESHOLD === undefined
@@ -46,7 +46,7 @@ export function mustRestart(total: Total, flags: Flags, io: Io, logger: Logger):
   return false
 }
 
-/** Whether another process finds the same files: pipes are used up, and descriptors are closed. */
+/** Whether a restarted process could read the same files. Pipes and descriptors would be gone. */
 export function canReadAgain(flags: Flags): boolean {
   const { config, secretFile, secretFileAlso = '' } = flags
   const read = [config ?? [], secretFile ?? [], splitList(secretFileAlso)].flat()

@@ -2,15 +2,15 @@ import type { Logger } from '@cassiopeia/env'
 import { type TraceOptions, traceViolations } from '@cassiopeia/server'
 import type { Io } from '../process/io'
 
-/** The longest time that a timer can wait. The specification lets it stand for any longer one. */
+/** The longest that a timer can wait. OpenTelemetry allows capping longer timeouts to it. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
-/** The variables of the specification that would change a node's traces, if it read them. */
+/** Matches the standard variables that affect traces, so that unsupported ones get a warning. */
 const OF_TRACES =
   /^OTEL_(EXPORTER_OTLP_(?!METRICS_|LOGS_|PROFILES_)|TRACES_|BSP_|SPAN_|ATTRIBUTE_|PROPAGATORS$)/
 
 /**
- * Reads OpenTelemetry's variables. As its specification asks, an empty one counts as absent, and a
- * wrong one causes a warning but no failure: platforms set them for all their programs.
+ * Reads OpenTelemetry's environment variables. As its specification asks, an empty one counts as
+ * absent, and an invalid one only causes a warning: platforms set them for all their programs.
  *
  * @returns undefined if the node exports no traces.
  * @see https://opentelemetry.io/docs/specs/otel/protocol/exporter/
@@ -72,7 +72,7 @@ function readTransport(variables: Variables, endpoint: string): Omit<TraceOption
   }
 }
 
-/** Reads variables by their names without `OTEL_`, and remembers which. It quotes no value. */
+/** Reads variables by their names without `OTEL_`, and notes which. It never logs a value. */
 class Variables {
   private readonly asked = new Set<string>()
 
@@ -86,7 +86,7 @@ class Variables {
     return this.environment[`OTEL_${name}`]?.trim() || undefined
   }
 
-  /** The name of the variable for an option of the exporter. The one for traces wins. */
+  /** The variable for an exporter option. The one specific to traces wins, if it is set. */
   ofExporter(option: string): string {
     const [own, common] = [`EXPORTER_OTLP_TRACES_${option}`, `EXPORTER_OTLP_${option}`]
     this.asked.add(`OTEL_${common}`)
@@ -119,7 +119,7 @@ class Variables {
 
 const NO_PAIRS = 'is not a list of NAME=VALUE with commas between, and % only before two hex digits'
 
-/** Reads `a=1,b=x%20y`. @returns undefined if the text is no such list. */
+/** Parses `a=1,b=x%20y`. @returns undefined if the text is not such a list. */
 function parsePairs(text = ''): Record<string, string> | undefined {
   const pairs: string[][] = []
   for (const pair of text.split(',').filter((each) => each.trim() !== '')) {

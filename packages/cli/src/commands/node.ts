@@ -50,7 +50,6 @@ export async function runNode(given: NodeFlags, io: Io): Promise<number> {
   }
 }
 
-/** @throws the error that keeps the node from starting. */
 async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
   const { logger } = log
   const die = (event: string) => (error: unknown) => {
@@ -203,9 +202,7 @@ function surviveOtherSignals({ logger, reopen }: NodeLog): void {
   }
 }
 
-/**
- * Resolves when a signal asks the node to stop, or when its parent ends without having released it.
- */
+/** Resolves on a stop request, or when the parent process ends without having detached the node. */
 function stopRequested(logger: Logger): Promise<void> {
   return new Promise((resolve) => {
     const stop = (reason: string) => {
@@ -264,10 +261,7 @@ function warnOfWriters(directory: string, logger: Logger): void {
   })
 }
 
-/**
- * Write access is taken as intended for a group that this process belongs to, such as that of a
- * container's volume.
- */
+/** Group write access is fine if this process is in the group, as with a container's volume. */
 function othersMayWrite({ mode, gid }: Stats): boolean {
   // Windows has other permissions, which `mode` does not show.
   if (process.getgroups === undefined) return false

@@ -25,7 +25,6 @@ export interface ScalerFlags extends ConnectFlags, LogFlags {
   readonly json?: boolean
 }
 
-/** Runs `cassio scaler` until a signal. */
 export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
   const replicas = parseWholeNumber('--replicas', flags.replicas, 1, REPLICAS_MAX)
   if (!/^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/.test(flags.statefulset)) {
@@ -38,7 +37,7 @@ export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
   const newClient = () => openClient(settings).client
   const { logger } = openNodeLog({ ...flags, ...(flags.json && { logFormat: 'json' }) }, io)
   const ports = nodePortsWithHttp({ logger })
-  // A `Disk` would try to make the account's files private.
+  // Not a `Disk`, which would try to make the service account's files private.
   const setPorts = { http: ports.http!, clock: ports.clock, files: { readFile } }
   const set = new StatefulSet(flags.statefulset, server, setPorts)
   const scaler = new Scaler({ replicas, site, set, newClient }, ports)

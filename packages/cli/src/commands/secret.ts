@@ -75,7 +75,7 @@ export function secretOf(bytes: Buffer, what: string): string {
   return secret
 }
 
-/** @param advice What to do, unless the message says so. */
+/** @param advice What to do, unless the message already says that. */
 export function configError(message: string, advice?: string): CassioError {
   return new CassioError('CASSIO_CONFIG', message, advice === undefined ? {} : { advice })
 }

@@ -15,7 +15,6 @@ import { type ConnectFlags, type ConnectSettings, findConnection, openClient } f
 const SIGPIPE = 13
 
 interface ShellKeyspace {
-  /** The keyspace with which the shell begins. */
   readonly keyspace?: string | undefined
 }
 

@@ -43,8 +43,8 @@ const PERMANENT_SYSTEM_CODES: ReadonlySet<string> = new Set([
 ])
 // All other errors may be transient. EADDRINUSE and ELOCKED: an earlier node is still ending.
 // EADDRNOTAVAIL, ENOTFOUND and EAI_AGAIN: the network or the name service starts later than the
-// node. ENOSPC, EDQUOT, EMFILE, ENFILE and ENOMEM: another process may free some. EIO and ESTALE: a
-// disk or a network file system may return.
+// node. ENOSPC, EDQUOT, EMFILE, ENFILE and ENOMEM: another process may free the resource. EIO and
+// ESTALE: a disk or a network file system may come back.
 
 /**
  * `ExitCode.error` if a user must act before the next start, `ExitCode.fatal` if the node should be

@@ -18,7 +18,7 @@ const EXPIRES_MS_MAX = 3_650 * 86_400_000
 /** Limits that only the tokens of users can have. */
 const USER_TOKEN_LIMITS = Object.freeze(['prefix', 'from', 'certificate'])
 
-/** `cassio token`: the verb, unless it names neither an action nor a user. */
+/** `cassio token`. Without an action or a user, it prints an HTTP token made from the secret. */
 export function runToken(
   verb: Verb,
   words: readonly string[],

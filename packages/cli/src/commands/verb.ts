@@ -26,7 +26,7 @@ export interface VerbFlags extends ConnectFlags {
   readonly escapes?: boolean
 }
 
-/** Options that a verb has in addition when it runs as a command. */
+/** The extra options that a verb has when it runs as a command, and not in the shell. */
 const COMMAND_OPTIONS: readonly VerbOption[] = Object.freeze([
   ...CONNECT_OPTIONS,
   { name: 'escapes', summary: '' },
@@ -58,7 +58,7 @@ export async function runVerbCommand(
   const host = {
     client,
     connected,
-    // Verbs on keys have it in their option.
+    // A verb with `takesKeyspace` gets the keyspace through its own option.
     keyspace: verb.takesKeyspace ? undefined : io.environment.CASSIO_KEYSPACE || undefined,
     style: io.outputStyle,
     environment: io.environment,
@@ -117,8 +117,8 @@ export interface SortedFlags {
 }
 
 /**
- * Three verbs have options with the names of login flags. This decides whether such a flag belongs
- * to the verb or to the login. Variables always belong to the login. Pure.
+ * `import`, `users` and `token` have options named like login flags. This decides whether such a
+ * flag belongs to the verb or to the login. Environment variables always go to the login. Pure.
  */
 export function sortSharedFlags(
   verb: string,
@@ -130,7 +130,7 @@ export function sortSharedFlags(
   const hasUser = (user ?? environment.CASSIO_USER) !== undefined
   const withoutPassword = { ...flags, passwordFile: undefined }
   if (verb === 'import') {
-    // The password is that of the Redis to copy from.
+    // Without a user, or for a Redis source, the password is that of the import's source.
     const isOfSource = !hasUser || /^rediss?:/i.test(first)
     return isOfSource
       ? { ofVerb: flags, ofLogin: withoutPassword }

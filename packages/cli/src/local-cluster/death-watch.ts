@@ -47,7 +47,7 @@ export class DeathWatch {
     return Promise.race([aborted, this.allEnded])
   }
 
-  /** Call this before stopping the nodes, so that their ends are not reported. */
+  /** Call this before stopping the nodes, so that their exits are not reported. */
   end(): void {
     this.isEnded = true
   }

@@ -5,9 +5,7 @@ import type { FoundedNode } from '@cassiopeia/server'
 import { addressOf } from './ports'
 import { nodeDirectory } from './state-file'
 
-/**
- * A cluster that was founded in a local cluster's directory, according to the data of its nodes.
- */
+/** A cluster that was created in a local directory, as reconstructed from its nodes' data. */
 export interface Founding {
   /** Ports of the members, in ascending order. Members outside the directory are left out. */
   readonly ports: readonly number[]
@@ -19,7 +17,7 @@ export interface Founding {
    * that it has never seen.
    */
   readonly lostPorts: readonly number[]
-  /** The founding settings of the nodes whose directory belongs to this cluster. */
+  /** By port: the founding settings of each node whose data belongs to this cluster. */
   readonly known: ReadonlyMap<number, FoundedWith>
   /** By port: the datacenter of each member. Absent while the cluster uses only one. */
   readonly sites?: ReadonlyMap<number, string>
@@ -52,10 +50,7 @@ export async function findFoundings(
   return foundingsOf(found, listed)
 }
 
-/**
- * The cluster to which the listed ports belong. Its members may have changed since they were
- * listed. Pure.
- */
+/** Finds the cluster that has any of the `listed` ports, since its members may have changed. */
 export function foundingOf(
   foundings: readonly Founding[],
   listed: readonly number[] | undefined,
@@ -135,8 +130,8 @@ function portOf(address: string): number {
 }
 
 /**
- * Allows nodes to be founded with other settings if their first start never finished. They have no
- * data yet.
+ * Deletes the identity files of nodes that never formed a cluster, so that they can be started with
+ * other settings. Such nodes have no data yet.
  */
 export function forgetUnformed(directory: string, foundings: readonly Founding[]): void {
   for (const { hasFormed, known } of foundings) {

@@ -24,26 +24,25 @@ export interface LaunchOptions {
   readonly startTimeoutMs: number
   /** Aborts the start, and ends the nodes that it has started. */
   readonly signal: AbortSignal
-  /** Called when the processes run, before the cluster has formed. */
+  /** Called once all processes are started, before the cluster has formed. */
   readonly onStarted: (processes: readonly NodeProcess[]) => void
   readonly onProgress: (line: string) => void
 }
 
 export interface Launched {
-  /** The nodes that run. */
+  /** The processes that are still running. */
   readonly processes: readonly NodeProcess[]
   readonly formed: Formed
-  /** A message about each node that does not serve. */
+  /** A message for each node that died or did not join in time. */
   readonly failures: readonly string[]
 }
 
 /**
- * Starts the nodes of `plan` on `ports`, which may be only some of them, and waits until each
- * reports the same cluster map. If that fails, or no node serves, the started nodes are stopped
- * again.
+ * Starts the nodes of `plan` that have one of `ports`, and waits until all report the same cluster.
+ * If that fails, or no node becomes ready, the started nodes are stopped again.
  *
- * @throws CassioError the error of the first node that ended, with those of the others as causes;
- *   CASSIO_UNAVAILABLE naming the nodes that did not join in time; CASSIO_ABORTED after `signal`.
+ * @throws CassioError the error of the first node that exited, with the others' errors as causes;
+ * CASSIO_UNAVAILABLE naming the nodes that did not join in time; CASSIO_ABORTED after `signal`.
  */
 export async function launch(
   plan: ClusterPlan,
@@ -52,10 +51,11 @@ export async function launch(
 ): Promise<Launched> {
   const processes: NodeProcess[] = []
   try {
-    // The nodes divide the machine's memory, unless the user says how many there are.
+    // The nodes share the machine's memory. Tell them their number, unless the user has set it.
     const environment = nodeEnvironment(options.environment)
     environment.CASSIO_NODES_ON_MACHINE ||= String(plan.ports.length)
-    // A small node would otherwise start again for this, as a child that signals do not reach.
+    // Without these malloc settings, a node with little memory would restart itself to get them, as
+    // a child process that our signals do not reach.
     if (needsMmapThreshold(totalOf(plan, environment), environment)) {
       Object.assign(environment, MMAP_THRESHOLD)
     }
@@ -98,7 +98,7 @@ async function untilFormed(
         return
       }
       dead.set(each, new DeadNode(each, outcome))
-      // The founding members of a cluster need each other.
+      // A new cluster cannot form without all of its founding members.
       if (!hasFormed) throw dead.get(each)
     }),
   )
@@ -129,7 +129,7 @@ async function untilFormed(
   }
 }
 
-/** Rejects when `signal` is aborted before the time is up. @throws CassioError CASSIO_ABORTED. */
+/** Resolves after `timeoutMs`. @throws CassioError CASSIO_ABORTED if `signal` aborts first. */
 async function untilTimeUp(timeoutMs: number, signal: AbortSignal): Promise<void> {
   try {
     await pause(timeoutMs, undefined, { signal })
@@ -152,8 +152,8 @@ function joinTimeoutError(
 }
 
 /**
- * Returns the newest map, as a node that was down may still have an older one.
- * @throws CassioError if the maps are of different clusters.
+ * Returns the report with the highest epoch, as a node that was down may have an older map.
+ * @throws CassioError if the nodes report different clusters.
  */
 function requireSameCluster(formed: ReadonlyMap<NodeProcess, Formed>): Formed {
   const all = [...formed.values()]
@@ -163,7 +163,7 @@ function requireSameCluster(formed: ReadonlyMap<NodeProcess, Formed>): Formed {
   throw new CassioError('CASSIO_INTERNAL', `the nodes report different maps: ${maps.join(', ')}`)
 }
 
-/** The error of the node that ended first, with those of the others as causes. */
+/** Returns the error of the first node to exit, with the other nodes' errors as causes. */
 async function reasonOf(
   plan: ClusterPlan,
   { process, exit }: DeadNode,
@@ -198,14 +198,14 @@ export function renderDeath(directory: string, process: NodeProcess, exit: NodeE
   ].join('\n')
 }
 
-/** The memory of each node, unless a settings file gives it. */
+/** Returns the memory limit of each node. A limit in a settings file is not considered. */
 function totalOf({ nodeFlags }: ClusterPlan, environment: NodeJS.ProcessEnv): Total {
   const flag = [...nodeFlags.join(' ').matchAll(/--total-memory-bytes[ =](\S+)/g)].at(-1)
   const given = flag?.[1] ?? environment.CASSIO_TOTAL_MEMORY_BYTES
   try {
     if (given) return { totalBytes: parseBytes(given) || Infinity, source: 'option' }
   } catch {
-    // The nodes report the mistake.
+    // The nodes will report the invalid value.
   }
   const { bytes, source } = new NodeUsage().memoryLimit()
   return { totalBytes: bytes / Number(environment.CASSIO_NODES_ON_MACHINE), source }
@@ -213,10 +213,7 @@ function totalOf({ nodeFlags }: ClusterPlan, environment: NodeJS.ProcessEnv): To
 
 const TAIL_BYTES_MAX = 16 * 1024
 
-/**
- * The last lines of a log after the offset `from`, without reading all of it; empty if there is no
- * log.
- */
+/** Reads the last lines of a log after the offset `from`. Returns none if there is no log. */
 export function logTail(path: string, lineCount: number, from = 0): string[] {
   let descriptor: number
   try {
@@ -226,7 +223,7 @@ export function logTail(path: string, lineCount: number, from = 0): string[] {
   }
   try {
     const { size } = fstatSync(descriptor)
-    // A shorter file was rotated since.
+    // If the file is shorter than `from`, it has been rotated, and all of it is new.
     const length = Math.min(size < from ? size : size - from, TAIL_BYTES_MAX)
     const bytes = Buffer.alloc(length)
     const read = readSync(descriptor, bytes, 0, length, size - length)

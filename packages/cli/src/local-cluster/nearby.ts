@@ -10,11 +10,11 @@ export interface NearbyCluster {
   /** Addresses of the running nodes. */
   readonly addresses: string[]
   readonly secretFile: string | undefined
-  /** Paths, separated by commas. */
+  /** Files with further secrets that the nodes accept, separated by commas. */
   readonly secretFileAlso?: string | undefined
   /** The CAs of the nodes' certificates. */
   readonly caFile?: string | undefined
-  /** Set if the node does not make its certificate from the secret. */
+  /** The node's certificate, if it is not derived from the secret. */
   readonly certificateFile?: string | undefined
 }
 
@@ -22,8 +22,8 @@ export interface NearbyCluster {
 const FOLDERS_MAX = 1_000
 
 /**
- * Finds the cluster to use when a command in `directory` names none: the one in its folder `data`,
- * or in the directory itself, or else in another of its folders if only one has a cluster.
+ * Finds the cluster for a command that names none. Looks in `directory`/data, then in `directory`,
+ * then in its other subfolders, provided that only one of them has a running cluster.
  */
 export function findNearbyCluster(directory: string): NearbyCluster | undefined {
   const known = runningIn(join(directory, 'data')) ?? runningIn(directory)
@@ -32,10 +32,7 @@ export function findNearbyCluster(directory: string): NearbyCluster | undefined 
   return first === undefined || second !== undefined ? undefined : runningIn(first)
 }
 
-/**
- * Suggests commands for clusters nearby when `cassio cluster VERB` found none; empty if there are
- * none.
- */
+/** Returns a "did you mean" hint with the clusters running in subfolders, or '' if none is. */
 export function hintAtNearby(verb: string): string {
   const commands = foldersWithClusters('.').map((folder) => {
     return `cassio cluster ${verb} --data ${shellWord(folder)}`
@@ -53,7 +50,7 @@ function runningIn(directory: string): NearbyCluster | undefined {
   try {
     state = readState(directory)
   } catch {
-    // An unreadable state file does not belong to a cluster that could be meant.
+    // This is only a search, so skip a directory whose state file is unreadable.
     return undefined
   }
   const running = state?.nodes.filter(isNodeRunning) ?? []

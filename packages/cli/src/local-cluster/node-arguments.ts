@@ -12,13 +12,13 @@ export interface ClusterPlan {
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
   /**
-   * Set once the cluster has formed: what its nodes were founded with, by port. Nodes on other
-   * ports join them.
+   * By port: the settings that each existing node was founded with. Set once the cluster has
+   * formed. A node on any other port joins the existing nodes.
    */
   readonly known?: ReadonlyMap<number, FoundedWith>
   /** By port: the datacenter of each node, if the cluster uses several. */
   readonly sites?: ReadonlyMap<number, string>
-  /** The replicas by datacenter with which the nodes found the cluster. */
+  /** The nodes' `--replicas` for a new cluster, such as `east=3,west=3`. */
   readonly replicas?: string
   /** The delay of each message between datacenters. */
   readonly latencyMs?: number
@@ -32,7 +32,7 @@ export function nodeArguments(plan: ClusterPlan, port: number): string[] {
     'node',
     '--listen',
     addressOf(port),
-    // A settings file that all nodes share may contain another address.
+    // Overrides any address in the settings file, which all nodes share.
     '--advertise',
     addressOf(port),
     ...membershipFlags(plan, port),
@@ -60,7 +60,7 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
   const founded = known === undefined ? undefined : known.get(port)
   if (known !== undefined && !founded?.members.length) {
     const others = [...known.keys()].filter((each) => each !== port)
-    // A node without others knows its cluster from its data, so it can name itself.
+    // With no other node to name, a node names itself: its data tells it its cluster.
     return ['--join', (others.length === 0 ? [port] : others).map(addressOf).join(',')]
   }
   const members = founded?.members ?? ports.map(addressOf)
@@ -69,7 +69,7 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
     members.join(','),
     '--rf',
     String(founded?.replicationFactor ?? replicationFactor),
-    // No node in the directory belongs to a cluster, so there is none to listen for.
+    // The cluster is new, so the nodes need not first wait for calls from an existing cluster.
     ...(known === undefined ? ['--found-immediately'] : []),
   ]
 }
@@ -77,10 +77,7 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
 /** Variables that would give all nodes of a local cluster the same identity. */
 const NOT_INHERITED = Object.freeze(['CASSIO_ADVERTISE', 'CASSIO_CONTACT'])
 
-/**
- * The environment for the nodes: that of this process, so that CASSIO_SYNC and others reach all of
- * them. Pure.
- */
+/** Returns the nodes' environment, inherited so that CASSIO_SYNC and the like apply. Pure. */
 export function nodeEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
 ): Record<string, string | undefined> {

@@ -4,14 +4,14 @@ import type { WireError } from '@cassiopeia/protocol'
 export type NodeMessage =
   | { readonly type: 'listening'; readonly nodeId: string; readonly address: string }
   | { readonly type: 'formed'; readonly clusterId: string; readonly epoch: number }
-  /** The cluster has removed the node, which ends. */
+  /** The cluster has removed the node, and the node exits. */
   | { readonly type: 'left'; readonly reason: string }
   /** The node ends because of an error. */
   | { readonly type: 'failed'; readonly error: WireError }
 
 /**
- * The parent's message to a node that it should keep running. Without it the node stops when the
- * channel closes, so that a parent that is killed leaves no nodes behind.
+ * Tells a node to outlive its parent. Without this message the node stops when the IPC channel
+ * closes, so that a parent that is killed leaves no nodes behind.
  */
 export type StarterMessage = { readonly type: 'stay' }
 

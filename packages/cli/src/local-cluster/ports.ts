@@ -16,7 +16,7 @@ export function portsFrom(basePort: number, count: number): number[] {
   return Array.from({ length: count }, (_, i) => basePort + i)
 }
 
-/** `port 9000`, `ports 9000 to 9002`, `ports 9000, 9002`. */
+/** Returns text such as `port 9000`, `ports 9000 to 9002` or `ports 9000, 9002`. */
 export function describePorts(ports: readonly number[]): string {
   if (ports.length === 1) return `port ${ports[0]}`
   const isConsecutive = ports.length > 2 && ports.every((port, i) => port === ports[0]! + i)
@@ -44,7 +44,7 @@ const SUGGESTIONS_MAX = 20
 /**
  * Checks that all ports are free.
  *
- * @param haveData Whether nodes with data are to listen there: these must keep their ports.
+ * @param haveData Whether the nodes already have data, and so cannot move to other ports.
  * @throws CassioError CASSIO_ADDRESS_IN_USE naming the taken ports, and free ones if possible.
  */
 export async function requireFreePorts(ports: readonly number[], haveData = false): Promise<void> {
@@ -64,7 +64,7 @@ export async function requireFreePorts(ports: readonly number[], haveData = fals
   )
 }
 
-/** A slightly higher base port with enough free ports, if one is found soon. */
+/** Tries a few higher base ports, and returns the first that has enough free ports. */
 async function freeBasePort(ports: readonly number[]): Promise<number | undefined> {
   for (let i = 1; i <= SUGGESTIONS_MAX; i += 1) {
     const base = ports[0]! + 10 * i

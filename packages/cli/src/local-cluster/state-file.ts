@@ -23,15 +23,14 @@ const BLOCK_BYTES = 512
 export interface ClusterState {
   readonly version: 1
   /**
-   * The directory for which this was written, see `directoryId`. In a copy of the directory it does
-   * not match, and the processes are those of the original. Earlier releases did not write this
-   * field.
+   * The `directoryId()` of the directory in which this file was written. A mismatch means that the
+   * directory is a copy, so the listed processes belong to the original. Old files lack it.
    */
   readonly directoryId?: string
   readonly replicationFactor: number
-  /** Absolute path; the secret itself is not kept. */
+  /** The absolute path of the secret file. The secret itself is not stored here. */
   readonly secretFile: string | null
-  /** Whether that path is DIR/secret, which moves with the directory. */
+  /** Whether `secretFile` is DIR/secret, and so moves with the directory. */
   readonly hasOwnSecret?: boolean
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
@@ -50,7 +49,7 @@ export function statePath(directory: string): string {
   return join(directory, 'cluster.json')
 }
 
-/** The secret that `cluster start --tls` makes, as an absolute path. */
+/** The absolute path of the secret file that `cluster start --tls` creates. */
 export function secretPath(directory: string): string {
   return resolve(directory, 'secret')
 }
@@ -59,7 +58,6 @@ export function caPath(directory: string): string {
   return join(directory, 'ca.crt')
 }
 
-/** The directory of a node's data and log. */
 export function nodeDirectory(directory: string, port: number): string {
   return join(directory, String(port))
 }
@@ -75,8 +73,8 @@ function directoryId(directory: string): string {
 }
 
 /**
- * Reads the state file. In a copy of the directory it is returned without its processes, as those
- * belong to the original.
+ * Reads the state file. If the directory is a copy, the processes are left out, because they belong
+ * to the original.
  *
  * @returns undefined when no cluster has been started in `directory`.
  * @throws CassioError CASSIO_CONFIG when the file exists but cannot be read.
@@ -103,9 +101,8 @@ export function readState(directory: string): ClusterState | undefined {
 }
 
 /**
- * Replaces the file atomically: a reader sees the old state or the new one. Clusters must also
- * start and stop on a full disk. There the file is overwritten in place, if the new text fits into
- * its blocks.
+ * Replaces the state file atomically. If the disk is full, the file is overwritten in place
+ * instead, provided that the new text fits its blocks, so that a cluster can still start and stop.
  */
 export function writeState(directory: string, state: ClusterState): void {
   makePrivateDirectory(directory)
@@ -122,10 +119,7 @@ export function writeState(directory: string, state: ClusterState): void {
   }
 }
 
-/**
- * Overwrites a file within the blocks that it has.
- * @returns false when there is no file, or it is too small.
- */
+/** Overwrites a file without allocating blocks. Returns false if it is missing or too small. */
 function overwrite(path: string, bytes: Buffer): boolean {
   const found = statSync(path, { throwIfNoEntry: false })
   if (found === undefined || found.blocks * BLOCK_BYTES < bytes.length) return false

@@ -5,15 +5,15 @@ import { type NodeState, readState, withoutProcesses, writeState } from './state
 
 /** How long a node may take to close cleanly before it is killed. */
 const STOP_GRACE_MS = 10_000
-/** A process cannot refuse SIGKILL, but one that waits for the disk ends late. */
+/** The wait after SIGKILL. A process that is blocked on the disk does not exit immediately. */
 const KILL_GRACE_MS = 5_000
 const POLL_EVERY_MS = 20
 
 /**
- * Asks processes to end, and waits until they have.
+ * Asks processes to exit, kills those that exceed `graceMs`, and waits for them.
  *
- * @param warn Called with those that did not end in time and are killed.
- * @returns those that still run.
+ * @param warn Called with the processes that are about to be killed.
+ * @returns the processes that are still running even so.
  */
 export async function stopProcesses(
   identities: readonly ProcessIdentity[],

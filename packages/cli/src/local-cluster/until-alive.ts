@@ -5,11 +5,11 @@ const POLL_EVERY_MS = 20
 const STATUS_TIMEOUT_MS = 1_000
 
 /**
- * Waits until each of these nodes sees all of them as alive. A node that knows its cluster from its
- * disk reports it as formed before it has reached the others, and refuses requests that need them
- * until then.
+ * Waits until each of these nodes sees all of them as alive. A restarted node reports its cluster
+ * as formed as soon as it has read the map from disk, but refuses requests that need other nodes
+ * until it has reached them.
  *
- * @param client It may still be connecting.
+ * @param client May still be connecting.
  * @returns false if this takes longer than `timeoutMs`, or `signal` is aborted.
  */
 export async function untilAlive(

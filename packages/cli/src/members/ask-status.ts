@@ -2,9 +2,7 @@ import { processClock, type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { type CassioError, isOfKind, type NodeStatus } from '@cassiopeia/protocol'
 import type { CallRequest, VerbClient } from '../verbs/client'
 
-/**
- * Asks a node for its status. Repeats the request while nodes are reachable but too busy to answer.
- */
+/** Asks a node for its status, and retries while nodes are reachable but too busy to answer. */
 export function askStatus(
   client: Pick<VerbClient, 'status'>,
   request: CallRequest,

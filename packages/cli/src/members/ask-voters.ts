@@ -8,15 +8,15 @@ import {
 } from '@cassiopeia/protocol'
 import type { CallRequest, VerbClient } from '../verbs/client'
 
-/** An election takes two to four seconds, or longer if nodes are very busy. */
+/** How long to wait for a Raft election. It takes 2 to 4 seconds, or longer on busy nodes. */
 const ELECTION_MS = 8_000
 
 /**
- * Sends a request that only the leader of the voters can answer, and repeats it while an answer may
- * still come. An election ends soon, and nodes that are busy or restarting answer within a minute.
+ * Sends a membership request, which only the Raft leader can answer. Retries during an election,
+ * and for up to a minute while nodes are busy or restarting.
  *
- * If the outcome of a change is unknown, the request is sent again, marked as repeated. If the
- * cluster map already contains the change, the leader answers with it.
+ * If the outcome of a change is unknown, the request is sent again with `isRepeat`. If the cluster
+ * map already contains the change, the leader then reports success.
  *
  * @throws CassioError whose `applied` is 'unknown' when the outcome cannot be found out.
  */

@@ -2,15 +2,15 @@ import { CassioError, type MembersAnswer, type MembersRequest } from '@cassiopei
 import type { CallRequest, VerbClient } from '../verbs/client'
 import { askVoters } from './ask-voters'
 
-/** While other data moves the map changes often. A change is retried at most this many times. */
+/** Limits the attempts to begin a change while moving data keeps changing the cluster map. */
 const ATTEMPTS_MAX = 20
 
 /**
- * Begins a change that the user has agreed to. While data moves the map changes all the time, so
- * the change is planned again for a newer map, and begins if the new plan is much like the agreed
- * one.
+ * Begins a membership change that the user has agreed to. A plan is valid for one epoch of the
+ * cluster map, and the map changes often while data moves. If the plan is stale, the change is
+ * planned again, and begins only if the new plan is similar to the agreed one.
  *
- * @returns undefined when the plan has changed.
+ * @returns undefined if the new plan differs too much.
  */
 export async function beginChange(
   client: Pick<VerbClient, 'members'>,
@@ -34,7 +34,7 @@ export async function beginChange(
   }
 }
 
-/** Whether the same nodes stay, none receives much more data, and no other data is lost. */
+/** Whether the new plan keeps the same members, moves little more, and loses no other data. */
 function isAlike({ plan: now }: MembersAnswer, { plan: agreed }: MembersAnswer): boolean {
   if (now!.lost !== undefined && now!.lost !== agreed!.lost) return false
   const before = new Map(agreed!.members.map((member) => [member.id, member]))
@@ -45,7 +45,7 @@ function isAlike({ plan: now }: MembersAnswer, { plan: agreed }: MembersAnswer):
   })
 }
 
-/** Adds advice to an error after which it is unknown whether the change has begun. */
+/** Adds advice to an error that leaves it unknown whether the change has begun. */
 export function withAdviceIfUnknown(error: unknown): unknown {
   if (!(error instanceof CassioError) || error.applied !== 'unknown') return error
   const { code, message, applied, causes } = error

@@ -6,13 +6,11 @@ const POLL_MIN_MS = 100
 const POLL_MAX_MS = 1_000
 
 /**
- * Shows the progress of a move until all data is where the cluster map places it. Nodes may be
- * unreachable for a minute meanwhile, because nodes that leave the cluster shut down.
+ * Shows the progress of a rebalance until all data has moved. Tolerates unreachable nodes for a
+ * minute, because nodes that leave the cluster shut down.
  *
- * @param epoch The epoch of the map with the change. Answers from nodes with an older map are
- *   ignored.
- * @throws CassioError CASSIO_ABORTED after the request's signal; the nodes' error when none answers
- *   any more.
+ * @param epoch The first epoch that contains the change. Answers with an older epoch are ignored.
+ * @throws CassioError CASSIO_ABORTED after the request's signal; the last error if no node answers.
  */
 export async function followMove(
   client: Pick<VerbClient, 'members'>,

@@ -7,15 +7,12 @@ import {
 import { splitList } from '../commands/node-flags'
 import type { VerbInput } from '../verbs/verb'
 
-/**
- * The largest replication factor or weight that a cluster map can hold. The nodes check whether a
- * value makes sense.
- */
+/** The largest replication factor or weight that fits a cluster map. Nodes check the rest. */
 const NUMBER_MAX = 255
 const PLACE = 'NODE=DATACENTER/RACK'
 
 /**
- * Parses the change that the options of `members` ask for; undefined if they ask for none. Pure.
+ * Parses the options of `members` into a change; undefined if they ask for none. Pure.
  *
  * @throws CassioError CASSIO_INVALID
  */
@@ -58,7 +55,7 @@ export function withWholeAddresses(
   members: readonly (Pick<ClusterMember, 'address'> & { readonly datacenter?: string })[],
 ): MembersRequest {
   const whole = (name: string) => {
-    // A datacentre with several nodes may be named like one of their hosts.
+    // A datacenter may have the same name as a host. With `--rf NAME=N`, the datacenter is meant.
     if (requested.factors && members.some(({ datacenter }) => datacenter === name)) return name
     const meant = members.filter(({ address }) => hostOf(address) === name.toLowerCase())
     return meant.length === 1 ? meant[0]!.address : name
@@ -85,7 +82,7 @@ function listed(name: keyof MembersRequest, values: readonly unknown[]): Members
   return values.length === 0 ? {} : { [name]: values }
 }
 
-/** The names in an option, as separate words or with commas. */
+/** Returns the names given to an option, whether as separate words or separated by commas. */
 function names(input: VerbInput, option: string, kind: 'node' | 'datacenter' = 'node'): string[] {
   const found = input.values(option).flatMap((value) => splitList(String(value)))
   if (input.values(option).length > 0 && found.length === 0) {

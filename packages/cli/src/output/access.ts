@@ -51,7 +51,7 @@ export function renderGrants(grants: readonly Grant[]): string {
   return grants.map(renderGrant).join(', ') || 'none'
 }
 
-/** Returns the words that follow `grant NAME`. */
+/** Formats a grant as the user would type it after `grant NAME`. */
 export function renderGrant({ kind, prefix, keyspace }: Grant): string {
   if (isPrivilege(kind)) return kind
   return `${kind} ${renderPrefix(prefix)}${keyspace ? ` --keyspace ${keyspace}` : ''}`

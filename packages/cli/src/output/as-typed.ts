@@ -1,4 +1,4 @@
-/** In a message, finds the commands that the user can type, but not other mentions of `cassio`. */
+/** Matches `cassio` where a message suggests a command to type, but not in other mentions. */
 const COMMAND = /(?<=[:;,|] |with |then )cassio (?=[a-z])/g
 
 /**
@@ -10,10 +10,7 @@ export function asTyped(message: string, typed: string): string {
   return message.replaceAll(COMMAND, () => `${typed} `)
 }
 
-/**
- * The words with which the user runs `cassio`: `npx cassio` if npx runs it, otherwise `cassio`.
- * Pure.
- */
+/** Returns how the user invoked this program: `npx cassio` or `cassio`. Pure. */
 export function typedAs(environment: Readonly<Record<string, string | undefined>>): string {
   const { npm_lifecycle_event: event, npm_lifecycle_script: script } = environment
   const isByNpx = event === 'npx' && /^['"]?cassio\b/.test(script ?? '')

@@ -14,7 +14,7 @@ const COLUMNS: readonly Column[] = [
   { title: 'RECEIVED', align: 'right', spare: 1 },
 ]
 
-/** Shows the datacenters as one node sees them. Its own is marked. Pure. */
+/** Shows the datacenters as one node sees them. That node's datacenter is marked `*`. Pure. */
 export function renderDatacenters(datacenters: readonly DatacenterStatus[], style: Style): string {
   const sizeOf = (bytes: number) => (bytes === 0 ? '-' : formatBytes(bytes))
   const rows = datacenters.map((each) => [
@@ -30,7 +30,7 @@ export function renderDatacenters(datacenters: readonly DatacenterStatus[], styl
   return renderTable(COLUMNS, rows, style)
 }
 
-/** Says for how many partitions most of the datacenter's own replicas are live. */
+/** Shows how many partitions have a live majority of replicas within the datacenter. */
 function renderService({ partitions }: DatacenterStatus, style: Style): string {
   const { whole, degraded, unavailable } = partitions
   const served = whole + degraded

@@ -18,7 +18,7 @@ export function toCassioError(error: unknown): CassioError {
   return new CassioError(code, message, details, { cause: error })
 }
 
-/** Advice for codes that here come from the command itself, not from a node. */
+/** Advice for errors that arose in this process. The codes' standard advice is about nodes. */
 const ADVICE_HERE: Partial<Record<ErrorCode, string>> = Object.freeze({
   CASSIO_STORAGE:
     'The system refused an operation of this command. Check the file or directory in the message.',
@@ -40,10 +40,10 @@ const SAYS_NOTHING_MORE: ReadonlySet<string> = new Set([
   ERROR_CODES.CASSIO_REFUSED,
 ])
 
-/** Errors that one node decides on. */
+/** Errors that are a single node's answer, so that their cause may repeat their message. */
 const REFUSALS: readonly ErrorCode[] = Object.freeze(['CASSIO_REFUSED', 'CASSIO_FORBIDDEN'])
 
-/** The SDK's advice names its options. A user of the command needs the flags instead. */
+/** Returns the error's advice, with the names of SDK options replaced by command-line flags. */
 function adviceOf({ advice }: CassioError): string {
   return advice
     .replace('as tls: { ca }', 'by --tls-ca FILE')
@@ -73,7 +73,7 @@ export function renderError(thrown: unknown, style: Style, line?: number): strin
     const reason = message.startsWith(`${node}: `) ? message.slice(node.length + 2) : message
     lines.push(`  ${node}: ${code}: ${renderMessage(reason)}`)
   }
-  // Calls other than writes have their own advice, which says how to check the outcome.
+  // Only writes get this hint. Other calls bring their own advice on how to check the outcome.
   const isWrite = error.stamp !== undefined || error.advice === ERROR_CODES[error.code]
   if (error.applied === 'unknown' && isWrite) {
     const repeat =

@@ -6,7 +6,7 @@ export interface HelpEntry {
   readonly summary: string
 }
 
-/** Longer lines are hard to read. */
+/** Help is wrapped at this width even on a wider terminal, as long lines are hard to read. */
 const WIDTH_MAX = 100
 
 /** The text of `help`: one entry for each verb. Pure. */
@@ -38,7 +38,7 @@ export function describeVerb({ summary, notes }: Verb): string {
   ].join('\n')
 }
 
-/** Summaries in lists begin in lower case and have no full stop. */
+/** Makes a sentence of a summary, which begins in lower case and has no full stop. */
 export function sentenceOf(summary: string): string {
   return `${summary[0]!.toUpperCase()}${summary.slice(1)}.`
 }
@@ -67,7 +67,7 @@ function renderEntries(entries: readonly HelpEntry[], lineWidth: number): string
   const width = Math.max(...entries.map((entry) => entry.usage.length))
   const indent = ' '.repeat(width + 4)
   const summaryWidth = Math.min(lineWidth, WIDTH_MAX) - indent.length
-  // Next to long usages there is no space for sentences: they go below.
+  // If long usages leave too little space beside them, each summary goes below its usage.
   if (summaryWidth < SUMMARY_WIDTH_MIN) {
     return entries.flatMap(({ usage, summary }) => [
       `  ${usage}`,
@@ -82,10 +82,7 @@ function renderEntries(entries: readonly HelpEntry[], lineWidth: number): string
 
 const SUMMARY_WIDTH_MIN = 24
 
-/**
- * Breaks text between words into lines of at most `width` characters; longer words get a line of
- * their own.
- */
+/** Wraps text at `width` characters. A word longer than that gets a line of its own. */
 export function wrap(text: string, width: number): string[] {
   const lines: string[] = []
   let line = ''

@@ -2,10 +2,7 @@ import type { HotKey } from '@cassiopeia/protocol'
 import type { Style } from './style'
 import { renderTable } from './table'
 
-/**
- * Lists keys with a large share of all requests. Pure.
- * @param keys Their names as they are printed.
- */
+/** Lists the keys that get a large share of all requests. Each `key` is already formatted. */
 export function renderHotKeys(
   requests: number,
   keys: readonly (Omit<HotKey, 'key'> & { readonly key: string })[],

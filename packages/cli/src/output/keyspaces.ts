@@ -19,7 +19,7 @@ const COLUMNS: readonly KeyspaceColumn[] = [
   { title: 'notes', of: notesOf },
 ]
 
-/** A table without the columns that no keyspace needs. Pure. */
+/** Shows keyspaces as a table, without the columns that would be empty. Pure. */
 export function renderKeyspaces(keyspaces: readonly KeyspaceInfo[], style: Style): string {
   const columns = COLUMNS.filter(({ of }) => keyspaces.some(of))
   const rows = keyspaces.map((keyspace) => columns.map(({ of }) => of(keyspace) ?? ''))

@@ -2,10 +2,10 @@ import type { Style } from './style'
 import { renderJson, renderMessage } from './value'
 
 /**
- * Formats a line of the log for people: time, level, event, fields. Text from others stays on one
- * line, and cannot send control sequences to the terminal. Pure.
+ * Formats a log line for people: time, level, event, fields. Control characters are escaped, so
+ * that untrusted text stays on one line and cannot control the terminal. Pure.
  *
- * @param json A line of JSON from the log. Other text is kept, with control characters escaped.
+ * @param json A line of JSON from the log. Any other text is only escaped.
  */
 export function renderLogLine(json: string, style: Style): string {
   const line = parse(json)
@@ -19,7 +19,7 @@ export function renderLogLine(json: string, style: Style): string {
   const stacks: string[] = []
   for (const [name, value] of Object.entries(fields)) {
     const { message, stack } = (value ?? {}) as { message?: unknown; stack?: unknown }
-    // This is how pino writes errors.
+    // The logger, pino, writes an error as an object with these two fields.
     const isError = typeof message === 'string' && typeof stack === 'string'
     words.push(`${style.dim(`${oneLine(name)}=`)}${renderField(isError ? message : value)}`)
     if (isError && level === 'error') stacks.push(...framesOf(stack))
@@ -61,7 +61,6 @@ function oneLine(text: string): string {
   return renderMessage(text).replace(/[\t\n]/g, (character) => (character === '\n' ? '\\n' : '\\t'))
 }
 
-/** Formats a time in the local time zone. */
 function localTime(iso: string): string {
   const time = new Date(iso)
   if (Number.isNaN(time.getTime())) return oneLine(iso)

@@ -58,10 +58,7 @@ export function commandsOf(command: Command, above = ''): NamedCommand[] {
   })
 }
 
-/**
- * Options that more than a third of the commands have. They are described once, in a section of
- * their own.
- */
+/** Finds the options that over a third of the commands have, to describe them only once. */
 function sharedOptions(commands: readonly NamedCommand[]): Map<string, Option> {
   const all = commands.flatMap(({ command }) => command.options)
   const often = all.filter((option) => {
@@ -123,7 +120,7 @@ function renderOption({ flags, description, defaultValue, envVar }: Option): str
 
 export interface Note {
   readonly title: string
-  /** Indented if it is code. */
+  /** A body that begins with a space is shown as code. */
   readonly body: string
 }
 
@@ -164,7 +161,7 @@ function italic(text: string): string {
   return `\\fI${troff(text)}\\fR`
 }
 
-/** Escapes text for troff: hyphens can be copied, and no line is taken for a request. */
+/** Escapes text for troff, so that hyphens stay ASCII and no line is read as a troff command. */
 function troff(text: string): string {
   return text
     .replaceAll('\\', '\\e')

@@ -18,7 +18,7 @@ const STEPS = Object.freeze({
   remove: 'remove',
 })
 
-/** Lists the members, with the part of all keys that each one holds. Pure. */
+/** Lists the members, with each member's share of all keys. Pure. */
 export function renderMemberList({ members, partitionBits }: NodeStatus, style: Style): string {
   const isSpread = members.some(({ datacenter }) => datacenter !== members[0]!.datacenter)
   const columns: Column[] = [
@@ -57,12 +57,13 @@ export function adviseOnMembers({ members, replicationFactor, scheme }: NodeStat
   const holders = members.filter(({ role }) => role !== 'joined')
   const joined = members
     .filter((each) => each.role === 'joined' && each.state === 'alive')
-    // A node that has lost its disk twice has joined twice.
+    // A node that lost its disk twice is listed twice. Keep one entry per address.
     .filter(({ address }, i, all) => all.findIndex((each) => each.address === address) === i)
   const advice: string[] = []
   const newcomers: string[] = []
   const newDatacenters = new Map<string, number>()
-  // Without a scheme, several names among the holders are only labels.
+  // If the members with data name several datacenters, but no `scheme` sets replicas per
+  // datacenter, then the names are only labels, and another name is not a new datacenter.
   const named = new Set(holders.map(({ datacenter }) => datacenter))
   const isNew = (name: string) => !named.has(name) && (scheme !== undefined || named.size === 1)
   for (const { address, datacenter } of [...joined].sort((a, b) =>
@@ -137,7 +138,7 @@ function renderDatacenters({ datacenters }: MembersPlan): string[] {
   return [`Replicas then: ${replicas.join(', ')}. Between datacenters: ${crossing}.`]
 }
 
-/** One line for the levels of each datacentre that slow down alike. */
+/** Lists the consistency levels that the plan slows down, grouped by datacenter and latency. */
 function renderSlower({ slower = [] }: MembersPlan): string[] {
   const lines = new Map<string, string[]>()
   for (const { datacenter, level, nowMs, thenMs } of slower) {
@@ -168,10 +169,7 @@ function renderExcess(replicas: number, least: number): string {
   return more > 0 ? `${more}% more than the least possible` : 'the least possible'
 }
 
-/**
- * Shows the progress of a move in one line, with the most important parts first, as a narrow
- * terminal cuts off the end. Pure.
- */
+/** Shows a move's progress in one line, most important first in case it is cut off. Pure. */
 export function renderMoveProgress(move: MoveProgress): string {
   const share = move.total === 0 ? 1 : move.done / move.total
   return [renderBar(share), ...partsOf(move)].join('  ')

@@ -102,7 +102,7 @@ function renderMembers(status: NodeStatus, verbose: boolean, style: Style): stri
   return `${renderTable(columns, rows, style)}\n${style.dim(note)}`
 }
 
-/** `0.3.0 (2577c052a1b4)`, or the version alone for a node that reports no commit. */
+/** Returns `0.3.0 (2577c052a1b4)`, or the version alone if the node reports no commit. */
 function buildOf({
   version,
   commit,
@@ -145,7 +145,7 @@ function renderFeatureLevel(status: NodeStatus): string {
   return [`${level}, held back:`, ...sorted.map(describeBlocker)].join('\n  ')
 }
 
-/** On a narrow terminal columns are left out in this order. */
+/** Ranks columns for a narrow terminal: the last in this list is dropped first. */
 function spareOf(title: string): number {
   return ['LATENCY', 'PHI', 'RACK', 'PARTITIONS', 'HEARTBEAT'].indexOf(title) + 1
 }
@@ -154,12 +154,12 @@ function renderHints({ load }: MemberStatus): string {
   return load === null || load.hintBytes === 0 ? '-' : formatBytes(load.hintBytes)
 }
 
-/** The last report of a member that is down is outdated: others lead its partitions now. */
+/** Whether the member leads repairs. If it is down, other members have taken them over. */
 function leads(member: MemberStatus): member is MemberStatus & { load: NodeLoad } {
   return member.load !== null && member.state === 'alive'
 }
 
-/** The partition that was verified longest ago, or never. */
+/** Shows how long ago repair verified the least recently verified partition. */
 function renderOldest({ members }: NodeStatus, style: Style): string {
   const leaders = members.filter(leads)
   if (leaders.length === 0) return ''
@@ -172,7 +172,7 @@ function renderOldest({ members }: NodeStatus, style: Style): string {
   return `longest unverified partition: ${age}, led by ${oldest.address}`
 }
 
-/** @param ms Milliseconds since the event; negative for never. Shown in whole seconds. */
+/** Formats an age in whole seconds. A negative `ms` means never. */
 export function renderAge(ms: number): string {
   if (ms < 0) return 'never'
   if (ms < 1_000) return 'just now'

@@ -1,6 +1,6 @@
-/** The colours that the command uses, if any, and the width of a line. Pure. */
+/** The colours and the line width of an output stream. */
 export interface Style {
-  /** Characters per line of the terminal; Infinity if there is none. */
+  /** The terminal's width in characters; Infinity if the stream is not a terminal. */
   readonly width: number
   bold(text: string): string
   dim(text: string): string

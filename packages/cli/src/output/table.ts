@@ -5,13 +5,13 @@ import type { Style } from './style'
 export interface Column {
   readonly title: string
   readonly align?: 'left' | 'right'
-  /** Marks a column that is dropped if lines are too long. The highest number goes first. */
+  /** Lets a narrow terminal drop this column. The column with the highest number goes first. */
   readonly spare?: number
 }
 
 /**
- * Renders a table without rules, with two spaces between columns. Wrapped lines are unreadable, so
- * on a narrow terminal less important columns are left out. Pure.
+ * Renders a table without borders, with two spaces between columns. Wrapped rows are unreadable, so
+ * on a narrow terminal the columns marked `spare` are left out. Pure.
  */
 export function renderTable(
   columns: readonly Column[],

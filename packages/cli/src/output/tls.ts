@@ -8,7 +8,7 @@ import { renderMessage } from './value'
 
 export interface MemberTls {
   readonly address: string
-  /** 'off' also for earlier releases; 'unknown' for a member that does not answer. */
+  /** A release without TLS counts as 'off'. A member that does not answer is 'unknown'. */
   readonly mode: TlsStatus['mode'] | 'off' | 'unknown'
   readonly tls?: TlsStatus | undefined
 }
@@ -20,7 +20,7 @@ const KINDS: Readonly<Record<keyof PlainConnections, string>> = Object.freeze({
   http: 'HTTP',
 })
 
-/** The figures of other members are as old as their last heartbeat. */
+/** Returns each member's TLS status. For other members it is as of their last heartbeat. */
 export function tlsOfMembers({ members, nodeId, tls: own }: NodeStatus): MemberTls[] {
   const sorted = [...members].sort((a, b) => compareAddresses(a.address, b.address))
   return sorted.map(({ id, address, state, load }) => {
@@ -30,7 +30,7 @@ export function tlsOfMembers({ members, nodeId, tls: own }: NodeStatus): MemberT
   })
 }
 
-/** The lines of `status`; empty if no member has TLS. */
+/** Renders the TLS lines of `cassio status`; empty if no member has TLS. */
 export function renderTlsSummary(status: NodeStatus, style: Style): string {
   const members = tlsOfMembers(status)
   const all = members.flatMap(({ tls }) => tls ?? [])
@@ -50,7 +50,7 @@ export function renderTlsSummary(status: NodeStatus, style: Style): string {
   ].join('\n')
 }
 
-/** The answer of the verb `tls`. */
+/** Renders the output of `cassio tls`. */
 export function renderTls(status: NodeStatus, style: Style): string {
   const rows = tlsOfMembers(status).map(({ address, mode, tls }) => {
     if (tls === undefined) return [address, mode, '-', '-', '-', '-']
@@ -69,7 +69,7 @@ export function renderTls(status: NodeStatus, style: Style): string {
   return `${renderTable(columns, rows, style)}\n\n${summary}`
 }
 
-/** One sentence for each member that `tls require` would cut off, or that has plain clients. */
+/** Describes each member that `tls require` would cut off, or that has plaintext clients. */
 export function describeUnready(status: NodeStatus): string[] {
   return tlsOfMembers(status).flatMap(({ address, mode, tls }) => {
     if (mode === 'unknown') return [`${address} does not answer, so it may have no TLS`]

@@ -22,10 +22,7 @@ export function renderTransfer(
   return parts.join('  ')
 }
 
-/**
- * Renders `[####----]  45%  1.2 GiB  20s left  230 MiB/s`. Pure.
- * @param progress Counts bytes as keys.
- */
+/** Renders `[####----]  45%  1.2 GiB  20s left  230 MiB/s`. `rate` is in bytes per second. */
 export function renderFileProgress(
   { bytes, share }: Progress,
   rate: number,

@@ -1,4 +1,4 @@
-/** Durations and sizes in the form that people write. Pure. */
+/** Parses and formats durations and sizes in human-readable form. Pure. */
 
 import { UNIT_BYTES } from '@cassiopeia/protocol'
 

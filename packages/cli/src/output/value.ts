@@ -6,7 +6,7 @@ import { type CollectionInfo, describeCollection } from '@cassiopeia/protocol'
  * escaped, so that stored bytes cannot control the terminal. Pure.
  */
 
-/** The value of an entry of a scan or watch, as text and as fields for `--json`. */
+/** Formats the value of a scan or watch entry, both as text and as fields for `--json`. */
 export function showValue(entry: {
   readonly value: unknown
   readonly error?: Error
@@ -26,22 +26,17 @@ export function renderValue(value: unknown): string {
   return renderObject(value)
 }
 
-/** Strings and byte strings are printed as they can be typed into the shell. */
+/** Quotes a string so that it can be typed back into the shell. */
 export function renderText(text: string): string {
   return renderJson(text)
 }
 
-/**
- * One line of JSON, without characters that could control a terminal.
- * @param json Made by `toJson`.
- */
+/** Formats a result of `toJson` as one line, escaping what could control a terminal. */
 export function renderJson(json: unknown): string {
   return JSON.stringify(json).replace(UNPRINTABLE, escapeOf)
 }
 
-/**
- * A message that may contain text from others, without characters that could control a terminal.
- */
+/** Escapes the characters of an untrusted message that could control a terminal. */
 export function renderMessage(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is escaped
   return text.replace(/[\u0000-\u0008\u000b-\u001f]/g, escapeOf).replace(UNPRINTABLE, escapeOf)
@@ -94,9 +89,9 @@ function dateText(date: Date): string {
 }
 
 /**
- * A value as plain JSON, for `--json`. Types that JSON lacks become an object with one field that
- * begins with $: {"$bytes":"<base64>"}, {"$date":"<ISO 8601>"}, {"$bigint":"<digits>"},
- * {"$number":"NaN"}, {"$map":[[key,value],…]}, {"$set":[…]}; the rest {"$other":"<text>"}.
+ * Converts a value to plain JSON for `--json`. A type that JSON lacks becomes an object with one $
+ * field: {"$bytes":"<base64>"}, {"$date":"<ISO 8601>"}, {"$bigint":"<digits>"}, {"$number":"NaN"},
+ * {"$map":[[key,value],…]}, {"$set":[…]}, or else {"$other":"<text>"}.
  */
 export function toJson(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) }

@@ -11,7 +11,7 @@ export function renderLocation(key: string, location: KeyLocation, style: Style)
   return [
     style.bold(key),
     ...(keyspace === undefined ? [] : [`keyspace   ${keyspace}`]),
-    // The hash has 52 bits.
+    // 13 hex digits, because the hash has 52 bits.
     `hash       ${hash.toString(16).padStart(13, '0')}`,
     `vector     ${coordinates.slice(0, half).join(' ')}`,
     `           ${coordinates.slice(half).join(' ')}`,

@@ -8,11 +8,11 @@ import type { Io } from './io'
  */
 export function askOnTerminal(io: Io): Ask {
   return (question, signal) => {
-    // The terminal edits the line itself, and Ctrl-C still sends a signal.
+    // With `terminal: false`, the terminal does the line editing, and Ctrl-C stays a signal.
     const readline = createInterface({ input: io.input, output: io.errors, terminal: false })
     return new Promise<string>((resolve) => {
       signal.addEventListener('abort', () => readline.close(), { once: true })
-      // The terminal may be closed.
+      // Reading fails if the terminal has been closed.
       readline.on('error', () => readline.close())
       readline.once('close', () => {
         // An interrupted question stays unanswered.

@@ -13,11 +13,11 @@ export interface Io {
   readonly output: Writable & { readonly isTTY?: boolean; readonly columns?: number }
   readonly errors: Writable & { readonly isTTY?: boolean; readonly columns?: number }
   readonly environment: Readonly<Record<string, string | undefined>>
-  /** How the user typed this command. `say` uses it in place of `cassio` in suggested commands. */
+  /** How the user invoked us, such as `npx cassio`. `say` uses it in suggested commands. */
   readonly typed: string
   /**
-   * Aborted when standard output cannot be written any more, with the system's error as the reason:
-   * the reader has ended, as `head` does when it has enough, or the disk is full.
+   * Aborts when a write to standard output fails, with the system's error as the reason. Either the
+   * reader has exited, as `head` does when it has enough, or the disk is full.
    */
   readonly outputLost: AbortSignal
   /** Colours and width of `output` and `errors`. */
@@ -42,7 +42,6 @@ export function makeIo(
   }
 }
 
-/** The streams of this process. */
 export function processIo(): Io {
   const streams = {
     input: process.stdin,
@@ -55,10 +54,7 @@ export function processIo(): Io {
 
 const STDOUT = 1
 
-/**
- * The error for an incomplete output; undefined if the reader closed the pipe, as it does not want
- * the rest.
- */
+/** Returns an error if standard output failed. A reader that closed its pipe is no error. */
 export function outputFailure({ outputLost }: Io): CassioError | undefined {
   const error = outputLost.reason as NodeJS.ErrnoException | undefined
   if (error === undefined || error.code === 'EPIPE') return undefined
@@ -73,7 +69,7 @@ export function outputFailure({ outputLost }: Io): CassioError | undefined {
  */
 export async function write(io: Io, bytes: string | Buffer): Promise<void> {
   if (io.outputLost.aborted || io.output.write(bytes)) return
-  // Rejects when the output is lost, which `outputLost` reports.
+  // This rejects if the output fails. `outputLost` already reports that.
   await once(io.output, 'drain', { signal: io.outputLost }).catch(() => {})
 }
 
@@ -99,9 +95,9 @@ export function say(io: Io, line: string): void {
 }
 
 /**
- * Standard output when it is a file. If the disk fills up in the middle of a write,
- * `process.stdout` reports success. Writes are synchronous, as they are there, so that answers and
- * errors written to one file stay in order.
+ * Replaces `process.stdout` when it is a file, because `process.stdout` reports success if the disk
+ * fills up in the middle of a write. Writes are synchronous, like those of `process.stdout`, so
+ * that answers and errors that go to one file stay in order.
  */
 class FileOutput extends Writable {
   constructor(private readonly descriptor: number) {

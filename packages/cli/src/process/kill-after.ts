@@ -1,9 +1,9 @@
 import { parseDuration } from '../output/units'
 
-/** The default of `cassio service`. The verbs that run a program kill it only if asked to. */
+/** The default for `cassio service`. Other commands that run a program default to `never`. */
 export const SERVICE_KILL_AFTER = '30s'
 
-/** The flag of all commands that run a program. */
+/** Defines `--kill-after`, which all commands that run a program have. */
 export function killAfterFlag(byDefault = 'never'): {
   name: string
   value: string

@@ -1,6 +1,6 @@
 import type { Io } from './io'
 
-/** Without a terminal, lines are added only this often, for readers of a log. */
+/** The interval between progress lines when standard error is not a terminal, such as a log. */
 const LINE_EVERY_MS = 5_000
 /** Used if the terminal does not report its width. */
 const COLUMNS_DEFAULT = 80
@@ -12,7 +12,7 @@ const ECHO_COLUMNS = 2
  * overwritten. Elsewhere a new line is added every few seconds, and short commands print none.
  */
 export class ProgressLine {
-  /** Length of the line on the terminal. */
+  /** The length of the line now shown on the terminal. */
   private shownLength = 0
   /** When the last line was added; before the first one, when the work began. */
   private lastLineAtMs: number | undefined
@@ -27,7 +27,7 @@ export class ProgressLine {
     else this.addLine(text)
   }
 
-  /** Removes the line, and restarts the time until the next one. */
+  /** Erases the line from the terminal, and restarts the `LINE_EVERY_MS` interval. */
   clear(): void {
     if (this.shownLength > 0) this.errors.write(this.blank())
     this.shownLength = 0
@@ -36,7 +36,7 @@ export class ProgressLine {
 
   /** Uses only spaces and carriage returns, which every terminal understands. */
   private rewrite(text: string): void {
-    // A line of full width may wrap; then \r returns only to the start of its second part.
+    // Keep the line short enough not to wrap: \r returns only to the start of the last row.
     const columns = this.errors.columns || COLUMNS_DEFAULT
     const line = text.slice(0, Math.max(0, columns - 1 - ECHO_COLUMNS))
     const isCovered = line.length >= this.shownLength + ECHO_COLUMNS

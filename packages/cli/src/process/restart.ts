@@ -3,15 +3,15 @@ import { once } from 'node:events'
 import { isOneFile } from '@cassiopeia/env'
 import { exitCodeOf } from './signals'
 
-/** Node.js has it from 22.15 on. */
+/** The type of `process.execve`, which exists from Node.js 22.15. */
 type Execve = (file: string, args: readonly string[], environment: NodeJS.ProcessEnv) => never
 
 /**
- * Runs this process's `cassio node` again, with more variables in its environment.
+ * Runs this process's `cassio node` command again, with more environment variables.
  *
- * Where Node.js can, the new program replaces this one and keeps its process id. That would close
- * a channel to the parent. So with one, and on earlier versions, the node becomes a child. It gets
- * the signals, its messages go to the parent, and it stops if this process is killed.
+ * If possible, `execve` replaces this process and keeps its pid. But older Node.js lacks `execve`,
+ * and it would close an IPC channel to our parent. In those cases the node runs as a child process:
+ * we relay signals to it and its messages to our parent, and it stops if this process is killed.
  *
  * @param stopping Resolves when the node should stop.
  * @returns the child's exit code.
@@ -32,11 +32,11 @@ export async function restartNode(
     if (!process.connected) return
     relayed = new Promise((resolve) => process.send!(message, () => resolve()))
   })
-  // Until the node has its own listener, SIGHUP would end it.
+  // Forward SIGHUP only once the child is up: without its listener, the signal would kill it.
   child.once('message', () => process.on('SIGHUP', () => child.kill('SIGHUP')))
   void stopping.then(() => child.kill('SIGTERM'))
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
-  // Its last message may still be in the channel.
+  // The child's last message may still be in the IPC channel.
   if (child.connected) await once(child, 'disconnect')
   await relayed
   return code ?? exitCodeOf(signal)

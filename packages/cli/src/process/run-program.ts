@@ -4,32 +4,32 @@ import { HAS_PROCESS_GROUPS, type KillOptions, ProgramStopper } from '@cassiopei
 import { exitCodeOf, StoppedBySignal } from './signals'
 
 export interface ProgramOptions extends KillOptions {
-  /** Variables besides those of this process. */
+  /** Environment variables to add to those of this process. */
   readonly environment: Readonly<Record<string, string>>
-  /** When aborted, the program gets the signal that this process got, or else SIGTERM. */
+  /** When this aborts, the program gets the signal that this process got, or else SIGTERM. */
   readonly stop: AbortSignal
 }
 
 /**
- * Runs a command line with the system's shell, with the standard streams of this process.
- * @returns its exit code as a shell reports it, once it and all that it has started have ended.
+ * Runs a command line in the system's shell, sharing this process's standard streams.
+ * @returns the exit code as a shell reports it, once the program and its descendants have exited.
  */
 export async function runProgram(commandLine: string, options: ProgramOptions): Promise<number> {
   const { environment, stop } = options
-  // On a terminal the program must stay in this process group. Only then can it read from the
-  // terminal, and Ctrl-C reaches both.
+  // On a terminal the program must stay in our process group, so that it can read from the terminal
+  // and so that Ctrl-C reaches both processes.
   const hasOwnGroup = process.stdin.isTTY !== true && HAS_PROCESS_GROUPS
   const child = spawn(commandLine, {
     shell: true,
     detached: hasOwnGroup,
-    // The fourth pipe closes when all processes that inherited it have ended.
+    // The extra pipe lets us wait for descendants: it closes when its last holder exits.
     stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
     env: { ...process.env, ...environment },
   })
   const stopper = new ProgramStopper(child, hasOwnGroup, options)
   const end = () => {
     const signal = stop.reason instanceof StoppedBySignal ? stop.reason.signal : 'SIGTERM'
-    // The terminal has already sent SIGINT to the whole group.
+    // In a shared group, the terminal has already sent SIGINT to the program.
     stopper.stop(hasOwnGroup || signal === 'SIGTERM' ? signal : undefined)
   }
   const inherited = child.stdio?.[3] as Readable | undefined

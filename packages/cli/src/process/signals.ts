@@ -13,8 +13,7 @@ const ONE_KEY_PRESS_MS = 400
 /**
  * Calls `stop` at the first signal. A second signal ends the process immediately.
  *
- * @param signals Include SIGHUP, sent when the terminal closes, only if nohup need not be
- *   respected.
+ * @param signals Listening for SIGHUP, which a closing terminal sends, defeats `nohup`.
  * @returns a function that removes the listeners.
  */
 export function onStopSignal(
@@ -42,7 +41,7 @@ export function exitCodeOf(signal: NodeJS.Signals): number {
   return ExitCode.signal + constants.signals[signal]
 }
 
-/** The reason of an `AbortSignal` that a signal of the system has aborted. */
+/** The `reason` of an `AbortSignal` that was aborted by a process signal such as SIGINT. */
 export class StoppedBySignal extends Error {
   override readonly name = 'AbortError'
 
@@ -51,7 +50,7 @@ export class StoppedBySignal extends Error {
   }
 }
 
-/** Turns signals of the system into an `AbortSignal`, from its construction until `forget`. */
+/** Turns process signals into an `AbortSignal`. It listens until `forget` is called. */
 export class StopRequest {
   stoppedBy: StopSignal | undefined
   private readonly aborter = new AbortController()
@@ -79,10 +78,9 @@ export class StopRequest {
 }
 
 /**
- * Waits for `running`, but only until `signal` is aborted, even if the work itself ignores the
- * signal.
+ * Waits for `running`, but rejects once `signal` aborts, even if the work ignores the signal.
  *
- * @param applied 'unknown' for a write, which may have been applied.
+ * @param applied Pass 'unknown' for a write, which may have been applied.
  * @throws CassioError CASSIO_ABORTED
  */
 export function abortable<Value>(

@@ -8,9 +8,9 @@ import type { Io } from '../process/io'
 /** Receives the command's exit code. */
 export type Finish = (exitCode: number) => void
 
-/** The `cassio` program without its commands. */
+/** Creates the `cassio` program with its global options. The caller adds the commands. */
 export function beginProgram(args: readonly string[], io: Io): Command {
-  // With --json, `main` prints the errors instead.
+  // With --json, commander's error output is muted, and `runCommandLine` prints JSON.
   const asJson = args.includes('--json')
   return (
     new Command('cassio')
@@ -19,7 +19,7 @@ export function beginProgram(args: readonly string[], io: Io): Command {
       )
       .option('-V, --version', 'print the version, and the commit on standard error')
       .on('option:version', () => {
-        // Scripts take all of standard output for the version.
+        // Scripts read standard output as the version, so the commit goes to standard error.
         io.output.write(`${readVersion()}\n`)
         if (COMMIT !== undefined) io.errors.write(`commit ${COMMIT}\n`)
         throw new CommanderError(ExitCode.ok, 'commander.version', '')

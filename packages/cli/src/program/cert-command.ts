@@ -10,7 +10,6 @@ import type { Finish } from './begin-program'
 
 const code = () => require('../commands/cert') as typeof import('../commands/cert')
 
-/** Defines `cassio cert`. */
 export function addCert(program: Command, io: Io, finish: Finish): void {
   const cert = program
     .command('cert')

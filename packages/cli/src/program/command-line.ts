@@ -5,7 +5,7 @@ import { ExitCode } from '../process/exit-codes'
 import { flushed, type Io, outputFailure, processIo, say } from '../process/io'
 import type { Finish } from './begin-program'
 
-/** A set of commands, such as those of `cassio` or of the node alone. */
+/** A program's commands: either all commands of `cassio`, or only `cassio node`. */
 export interface CommandLine {
   makeProgram(args: readonly string[], io: Io, finish: Finish): Command
   /** Puts the arguments into the order that the program expects. Pure. */
@@ -55,7 +55,7 @@ function asksVersion(args: readonly string[]): boolean {
   return args.length === 1 && (args[0] === 'version' || args[0] === '-v')
 }
 
-/** Commander has already printed the error, unless --json is given. */
+/** Without --json, commander has already printed the error, and only the hint is added. */
 function sayUsageError(
   error: CommanderError,
   hint: string | undefined,
@@ -79,7 +79,7 @@ export async function runThisProcess(commandLine: CommandLine): Promise<void> {
   process.exit(exitCode)
 }
 
-/** An empty variable counts as unset, except for CASSIO_HISTORY, where it means off. */
+/** Unsets empty CASSIO_* variables, except CASSIO_HISTORY, where empty means no history. */
 function forgetEmptySettings(environment: NodeJS.ProcessEnv): void {
   for (const [name, value] of Object.entries(environment)) {
     const isSetting = name.startsWith('CASSIO_') && name !== 'CASSIO_HISTORY'
@@ -88,9 +88,9 @@ function forgetEmptySettings(environment: NodeJS.ProcessEnv): void {
 }
 
 /**
- * Adds a hint to commander's message about a command line that it cannot parse. Pure.
+ * Returns a hint to add to commander's error about a command line that it cannot parse. Pure.
  *
- * @param surplus What to do about more words than the command takes.
+ * @param surplus The hint for too many arguments.
  */
 export function usageHint(
   { code }: CommanderError,
@@ -103,7 +103,6 @@ export function usageHint(
   return `Put -- before keys and values that begin with -, as in: cassio ${args[0]} -- -5C`
 }
 
-/** Turns commander's error into a CassioError. Pure. */
 function usageError(error: CommanderError, hint: string | undefined): CassioError {
   return invalid(error.message.replace(/^error: /, ''), hint)
 }

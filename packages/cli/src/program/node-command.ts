@@ -66,7 +66,7 @@ could not start or continue because of a passing problem: start it again.
     const { name, value, summary, row } = flag
     const shown = row.type === 'flag' ? `[${value}]` : `<${value}>`
     const option = withEnvironment(`--${name} ${shown}`, name, summary)
-    // These add up when they are repeated. Of other flags the last one counts.
+    // Repeating one of these flags adds to a list. For other flags, the last value wins.
     if (REPEATABLE.includes(name)) option.argParser(addToList)
     command.addOption(option)
     if (!USUAL_FLAGS.includes(name)) rareOptions.push(option)
@@ -78,7 +78,7 @@ could not start or continue because of a passing problem: start it again.
   addHelpAll(command, rareOptions)
 }
 
-/** The flags that `--help` shows. The others tune a node or mend rare faults. */
+/** The flags that `--help` shows. The others are for tuning or for rare faults. */
 const USUAL_FLAGS: readonly string[] = Object.freeze([
   ...['listen', 'advertise', 'data', 'members', 'join', 'found', 'rf', 'partition-bits'],
   ...['datacenter', 'rack', 'replicas', 'home', 'default-level'],
@@ -89,8 +89,8 @@ const USUAL_FLAGS: readonly string[] = Object.freeze([
 ])
 
 /**
- * Gives an option the value that was set under its former name. A flag overrides a variable,
- * whatever their names. Between two flags or two variables, the present name wins.
+ * Copies a value given under an option's former name to its present name. A flag overrides an
+ * environment variable under either name. Otherwise the present name wins.
  */
 function adopt(command: Command, former: string, present: string): void {
   const source = command.getOptionValueSource(former)
@@ -110,7 +110,8 @@ const REPEATABLE: readonly string[] = Object.freeze([
 const SWITCHES: readonly string[] = Object.freeze(['checkConfig', 'json'])
 
 /**
- * Reads `--found` as `--found true`, and drops variables that a flag on the command line overrides.
+ * Converts the options to text, so `--found` becomes `--found true`. A typed --members, --join or
+ * --found overrides the environment variables of all three.
  */
 function nodeTexts(
   given: Readonly<Record<string, unknown>>,

@@ -19,10 +19,10 @@ import { addNode } from './node-command'
 
 /**
  * Defines all commands and their flags. The code that runs a command is loaded only when needed, so
- * that `get` does not wait for the server's code.
+ * that `get` does not wait for the server's code to load.
  *
- * @param args The arguments to be parsed. The flags of `node` come from the server's table, which
- *   is loaded only if they name that command.
+ * @param args The arguments that will be parsed. The flags of `node` come from the server's option
+ * table, so they are defined only if `args` needs them.
  */
 export function makeProgram(args: readonly string[], io: Io, finish: Finish): Command {
   const program = beginProgram(args, io)
@@ -304,7 +304,7 @@ function addVerb(
     })
 }
 
-/** The flags for connecting that `--help` shows. The agent's settings file is `--config`. */
+/** The connection flags that `--help` shows. The others are listed only by `--help-all`. */
 const USUAL_CONNECT_FLAGS = /^--(contact|config|secret-file|user)$/
 
 function addConnectOptions(command: Command): void {
@@ -324,7 +324,8 @@ function addConnectOptions(command: Command): void {
       ),
     )
     .addOption(secretFileOption())
-  // The agent's flag of this name has another meaning, and so has CASSIO_DATACENTER.
+  // Skip the agent, whose --datacenter means something else. The variable is
+  // CASSIO_CLIENT_DATACENTER, because CASSIO_DATACENTER is a node's setting.
   if (!command.options.some(({ long }) => long === '--datacenter')) {
     const own = 'the datacenter whose nodes to use; LOCAL levels need it if there are several'
     const others = 'the datacenters for LOCAL levels after its own has been silent for 5 s'
@@ -333,7 +334,7 @@ function addConnectOptions(command: Command): void {
       .addOption(withEnvironment('--failover <NAME,...>', 'failover', others))
   }
   for (const { name, value, summary } of LOGIN_OPTIONS) {
-    // See `sortSharedFlags`.
+    // A verb may have its own flag of this name. `sortSharedFlags` decides which is meant.
     if (command.options.some(({ long }) => long === `--${name}`)) continue
     command.option(value === undefined ? `--${name}` : `--${name} <${value}>`, summary)
   }

@@ -1,14 +1,14 @@
 import type { MemberRole, MembersRequest, Scheme } from '@cassiopeia/protocol'
 
-/** The StatefulSet's part in a cluster with several datacenters. */
+/** Settings for a StatefulSet that is one of several datacenters of a cluster. */
 export interface Site {
-  /** The DNS domain of the pods. It tells them from pods of the same name elsewhere. */
+  /** The pods' DNS domain, which distinguishes them from pods of the same name elsewhere. */
   readonly domain?: string | undefined
-  /** The datacenter that the members of the pods should have. */
+  /** The datacenter that the pods' nodes should be in. */
   readonly datacenter?: string | undefined
-  /** Set if the pods join a cluster as a new datacenter: the replicas that it gets. */
+  /** Set if the pods join as a new datacenter: that datacenter's replication factor. */
   readonly factor?: number | undefined
-  /** Whether the datacenter should give up its replicas, and then all pods. It needs `factor`. */
+  /** Whether to drain the datacenter and then stop all its pods. Requires `factor`. */
   readonly leave?: boolean | undefined
 }
 
@@ -18,9 +18,9 @@ export interface Observation extends Site {
   readonly name: string
   /** The number of nodes that the user wants. */
   readonly replicas: number
-  /** The number of pods that the StatefulSet is set to. */
+  /** The StatefulSet's current `spec.replicas`. */
   readonly pods: number
-  /** undefined if the cluster cannot be reached. The chart names its founders as contacts. */
+  /** Undefined if no contact point answers. The Helm chart lists the founding members. */
   readonly cluster: ObservedCluster | undefined
   /** The time since the number of pods, the members or their liveness last changed. */
   readonly unchangedMs: number
@@ -46,13 +46,13 @@ export interface ObservedMember {
 export type Step = { readonly text: string } & (
   | { readonly kind: 'scale'; readonly pods: number }
   | { readonly kind: 'change'; readonly change: Omit<MembersRequest, 'acceptLoss'> }
-  /** 'wait' ends by itself. 'blocked' probably needs an operator. */
+  /** 'wait' resolves by itself. 'blocked' probably needs a human operator. */
   | { readonly kind: 'wait' | 'blocked' | 'done' }
 )
 
 /**
- * How long a pod may take to start before that is a warning. New pods then get their share without
- * it, as a pod that cannot be scheduled should not hold back those that run.
+ * How long a pod may take to start before the scaler warns. The other new pods are then added
+ * without it, so that a pod that cannot be scheduled does not hold back those that run.
  */
 export const PATIENCE_MS = 120_000
 
@@ -61,23 +61,26 @@ const RECOVER_ADVICE =
 const LINK_ADVICE = 'If the link to another datacenter is cut, wait for it'
 
 /**
- * Returns the first of these steps that applies, where N is `replicas`:
+ * Decides the scaler's next step. N is the wanted number of nodes, so pods 0 to N-1 should hold the
+ * data. A new node has the role 'joined', and holds no data until it is added. The first rule that
+ * applies wins:
  *
- * 1. There are fewer pods than N, or than the members need: scale up.
- * 2. A node has joined at the address of a member, whose volume is therefore lost: replace it.
- * 3. A member without data has lost its pod or its volume: remove it.
- * 4. Nodes below N have no share, or are being drained: add them, all in one change. The first
- *    nodes of a new datacenter bring its factor.
- * 5. Members from N on have a share: drain them, unless N is below their datacenter's factor. In a
- *    datacenter that leaves, N is 0, and the same change sets that factor to 0.
- * 6. Pods from N on have no data: scale down, as far as a majority of the voters remains.
- * 7. Members have another datacenter than the given one: rename it, while that is possible.
+ * 1. There are fewer pods than N, or than the members need (`podsNeeded`): scale up.
+ * 2. A new node answers at the address of a member with data, so that member's volume is lost:
+ *    replace the member.
+ * 3. A member without data has lost its pod or its volume: remove the member.
+ * 4. Pods below N hold no data, or are being drained: add them, all in one change. For a new
+ *    datacenter, the same change sets its replication factor.
+ * 5. Pods from N on hold data: drain them, unless N is below the replication factor. If the
+ *    datacenter is leaving, N is 0, and the same change sets its replication factor to 0.
+ * 6. Pods from N on hold no data: scale down, but keep a majority of the Raft voters running.
+ * 7. The members' datacenter is not the configured one: rename it, if that is still possible.
  *
- * No step depends on an earlier one, so the scaler may be killed at any moment, and N may change at
- * any moment. No step accepts a loss, and volumes are kept. So the worst result of an outdated
- * observation is a pod that stops too early, and step 1 starts it again.
+ * No step depends on an earlier one, so the scaler may be killed, and N may change, at any moment.
+ * No step accepts data loss, and volumes are never deleted. So at worst an outdated observation
+ * stops a pod too early, and rule 1 starts it again.
  *
- * Rejected: Helm hooks, which time out and then block the upgrade that would mend a cluster; and
+ * Rejected: Helm hooks, which time out and then block the upgrade that would fix the cluster; and
  * draining in `preStop`, which cannot tell a restart from a removal.
  */
 export function nextStep(observation: Observation): Step {
@@ -113,7 +116,7 @@ export function nextStep(observation: Observation): Step {
   )
   const waiting: Step = { kind: patience, text: `waiting for ${podNames(name, absent)} to join` }
   const isWaiting = absent.length > 0 && patience === 'wait'
-  // A drain is called off immediately, as it moves data in the wrong direction.
+  // A drain of a wanted pod is cancelled without waiting, since it moves data the wrong way.
   const added = wanted.filter(
     ({ role, isAlive }) => role === 'draining' || (role === 'joined' && isAlive && !isWaiting),
   )
@@ -155,13 +158,13 @@ export function nextStep(observation: Observation): Step {
   if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
   if (pods > replicas) return { kind: patience, text: 'waiting for the voters to change' }
-  // The release may be uninstalled after 'done', and its last members would then stay for ever.
+  // After 'done' the Helm release may be uninstalled, and no scaler would remove these members.
   if (leave && own.length > 0) return { kind: patience, text: 'waiting for the pods to stop' }
   const subject = cluster.scheme && datacenter ? datacenter : 'the cluster'
   return { kind: 'done', text: `${subject} has ${count(replicas, 'node')}, as wanted` }
 }
 
-/** The replicas that the StatefulSet's own members have to hold. */
+/** The replication factor of the datacenters that the StatefulSet's members are in. */
 function factorOf({ replicationFactor, scheme }: ObservedCluster, own: readonly Member[]): number {
   if (scheme === undefined) return replicationFactor
   const parts = scheme.filter((part) => own.some((each) => each.datacenter === part.datacenter))
@@ -192,9 +195,9 @@ function rename(own: readonly Member[], observation: Observation): Step | undefi
 const FOREIGN = -1
 
 interface Member extends ObservedMember {
-  /** The number in the name of its pod. */
+  /** The ordinal of the member's pod: 2 for NAME-2. */
   readonly pod: number
-  /** Whether another member answers at its address. A pod has one volume, so this one's is lost. */
+  /** Whether a newer member answers at this address, so this member's volume is lost. */
   readonly isSucceeded: boolean
 }
 
@@ -209,8 +212,9 @@ function placeMembers({ name, domain }: Observation, members: readonly ObservedM
 }
 
 /**
- * Members with data need their pods. Voters without data need theirs only while no majority
- * answers: a drained node that joins again may become a voter just before its pod stops.
+ * Returns how many pods must run. Every member with data needs its pod. A voter without data needs
+ * its pod only while no majority of the voters answers. That can happen because a drained node may
+ * rejoin and become a voter just before its pod stops.
  */
 function podsNeeded(members: readonly Member[]): number {
   const needsVoters = !hasMajority(members, Number.POSITIVE_INFINITY)
@@ -221,15 +225,15 @@ function podsNeeded(members: readonly Member[]): number {
   return Math.max(0, ...needing.map(({ pod }) => pod + 1))
 }
 
-/** Whether most voters answer, and would go on with this number of pods. */
+/** Whether a majority of the voters would be alive if only the first `pods` pods ran. */
 function hasMajority(members: readonly Member[], pods: number): boolean {
   const voters = members.filter(({ isVoter }) => isVoter)
   return 2 * voters.filter(({ isAlive, pod }) => isAlive && pod < pods).length > voters.length
 }
 
 /**
- * All lost members go into one change. The nodes then see the whole loss, and refuse the change if
- * acknowledged writes may have been only on these volumes.
+ * Replaces all members with lost volumes in one change. The cluster then sees the whole loss, and
+ * refuses the change if acknowledged writes may have existed only on those volumes.
  */
 function replaceLost(members: readonly Member[], name: string): Step | undefined {
   const lost = members.filter(({ isSucceeded, role }) => isSucceeded && role !== 'joined')
@@ -257,7 +261,7 @@ function removeGone(members: readonly Member[], pods: number): Step | undefined 
   return change({ remove: ids(gone) }, `removing ${count(gone.length, 'member')} without data`)
 }
 
-/** @returns undefined while the last pod has to stay. */
+/** Stops the surplus pods that no majority of voters needs; undefined if all must stay. */
 function scaleDown(
   members: readonly Member[],
   needed: number,
@@ -267,7 +271,7 @@ function scaleDown(
     if (hasMajority(members, pods))
       return { kind: 'scale', pods, text: `scaling down to ${count(pods)}` }
   }
-  // A cluster of two members has one voter. Only a drain makes it hand its vote over.
+  // A cluster of two members has one voter, which hands over its vote only when it is drained.
   const [voter, ...others] = members.filter(({ isVoter }) => isVoter)
   if (others.length > 0 || voter?.pod !== present - 1 || !voter.isAlive) return undefined
   return change({ drain: [voter.id] }, `draining ${podNames(name, [voter])}, the only voter`)

@@ -34,12 +34,13 @@ interface Sighting {
 }
 
 /**
- * Keeps a StatefulSet and the members of its cluster at a number of nodes. Its parts:
- * - `next-step.ts`: decides what to do
- * - `stateful-set.ts`: the requests to Kubernetes
+ * Scales a Kubernetes StatefulSet, and the cluster that runs in it, to a given number of nodes.
+ * - `next-step.ts` decides what to do next.
+ * - `stateful-set.ts` sends the requests to Kubernetes.
  *
- * Each round reads the number of pods and the members, and takes one step. A step that fails is not
- * repeated: the next round decides again. The fields below only time and limit what is reported.
+ * Each round reads the number of pods and the cluster's members, and takes one step. A failed step
+ * is not retried: the next round decides afresh. State is kept between rounds only to time waits
+ * and to avoid repeated reports.
  */
 export class Scaler {
   private client: ScalerClient | undefined
@@ -71,7 +72,7 @@ export class Scaler {
     }
   }
 
-  /** Makes `run` resolve after the present round. */
+  /** Makes `run` resolve after the current round. */
   close(): void {
     this.closed = true
     this.rest.wake()
@@ -124,7 +125,7 @@ export class Scaler {
       const cluster = { replicationFactor, scheme, members, isMoving: Boolean(move) }
       return { client, status, cluster }
     } catch (error) {
-      // A client stays with its first cluster, but pods that lose all volumes found a new one.
+      // A client is bound to one cluster id, but pods that lose all volumes form a new cluster.
       await this.dropClient()
       throw error
     }
@@ -140,7 +141,7 @@ export class Scaler {
     return nowMs - this.seen.sinceMs
   }
 
-  /** @returns the notes of the step's plan; undefined if the observation turns out outdated. */
+  /** Carries out a step. Returns its plan's notes, or undefined if the observation was stale. */
   private async take(
     step: Step,
     scale: Scale,
@@ -148,7 +149,7 @@ export class Scaler {
   ): Promise<readonly string[] | undefined> {
     if (step.kind === 'scale') {
       if (step.pods < scale.pods) {
-        // A node that is cut off may not know that a pod has got data since. The leader does.
+        // Check the epoch with the leader: a cut-off node may not know that a pod now has data.
         const { epoch } = await sighting!.client.members()
         if (epoch !== sighting!.status.epoch) return undefined
       }
@@ -175,7 +176,7 @@ export class Scaler {
       this.ports.logger.debug('a step has failed', { code, reason: message })
       return
     }
-    // Figures such as the free space change in each round, and do not make it another warning.
+    // Ignore numbers such as the free space, or each round would count as a new warning.
     const subject = message.replaceAll(/\d/g, '')
     await this.report(scale, { type: 'Warning', reason: REASONS.blocked, message }, subject)
   }
@@ -189,7 +190,7 @@ export class Scaler {
     const { clock, logger } = this.ports
     const isWarning = event.type === 'Warning'
     const [text, atMs] = [`${event.type} ${subject}`, clock.monotonicMs()]
-    // A step that was taken twice is reported twice, as after each `kubectl scale`.
+    // Actions are reported even if they repeat, as they do after each manual `kubectl scale`.
     const isStep = event.reason === REASONS.scale || event.reason === REASONS.change
     const isDue = isStep || (isWarning && atMs >= this.reported.atMs + REPEAT_MS)
     if (text === this.reported.text && !isDue) return
@@ -208,7 +209,7 @@ export class Scaler {
   }
 }
 
-/** Only an operator may accept a loss. The advice has the command for that. */
+/** Suggests the `--accept-loss` command, because only a human operator may accept data loss. */
 function adviceOn(
   { message }: CassioError,
   { add = [], remove = [], replace = [] }: MembersRequest,

@@ -5,7 +5,7 @@ import { CassioError, isObject } from '@cassiopeia/protocol'
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 
 const TIMEOUT_MS = 10_000
-/** A scale or an event has a few kilobytes. */
+/** Limits a response of the API server. The expected responses are a few kilobytes. */
 const ANSWER_BYTES_MAX = 1024 * 1024
 /** Kubernetes' limit for the message of an event. */
 const MESSAGE_LENGTH_MAX = 1024
@@ -19,7 +19,7 @@ export interface Scale {
 
 export interface StatefulSetEvent {
   readonly type: 'Normal' | 'Warning'
-  /** One word, for programs. */
+  /** A single word that programs can match, such as `Scaling`. */
   readonly reason: string
   readonly message: string
 }
@@ -31,9 +31,9 @@ export interface StatefulSetPorts {
 }
 
 /**
- * The three requests that the scaler sends to Kubernetes' API server, as the pod's service account.
- * They throw CassioError: CASSIO_UNAUTHORIZED if a right is missing, CASSIO_CONFIG if the account's
- * files are, and otherwise CASSIO_UNAVAILABLE.
+ * The scaler's client for the Kubernetes API server, authenticated as the pod's service account.
+ * Methods throw CassioError: CASSIO_UNAUTHORIZED if a permission is missing, CASSIO_CONFIG if the
+ * account's files cannot be read, and otherwise CASSIO_UNAVAILABLE.
  */
 export class StatefulSet {
   /** @param server The origin of the API server. */
@@ -46,7 +46,7 @@ export class StatefulSet {
   async readScale(): Promise<Scale> {
     const answer = await this.request('GET', await this.scalePath())
     const { metadata, spec } = answer
-    // Kubernetes leaves out a zero.
+    // Kubernetes omits `replicas` when it is zero.
     const pods = isObject(spec) ? (spec.replicas ?? 0) : undefined
     if (answer.kind !== 'Scale' || !isObject(metadata) || typeof pods !== 'number') {
       throw new CassioError('CASSIO_UNAVAILABLE', `the answer of ${this.server} is not a scale`)
@@ -89,7 +89,7 @@ export class StatefulSet {
     path: string,
     body?: object,
   ): Promise<Record<string, unknown>> {
-    // The kubelet replaces the token within the hour, so the files are read for each request.
+    // The kubelet rotates the token hourly, so the files are read again for each request.
     const [token, ca] = await Promise.all([this.readAccount('token'), this.readAccount('ca.crt')])
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json'
     const response = await this.ports.http
@@ -128,7 +128,7 @@ export class StatefulSet {
   }
 }
 
-/** Proxies answer errors with HTML. Such a body counts as an empty object. */
+/** Parses a JSON body. Any other body, such as a proxy's HTML error page, yields `{}`. */
 function parseObject(body: Buffer): Record<string, unknown> {
   try {
     const value: unknown = JSON.parse(body.toString())

@@ -28,8 +28,8 @@ interface Effective {
 }
 
 /**
- * `cassio node --check-config`: reads all settings like a start does, and shows each value and its
- * source, but not the secret. It uses neither data nor ports.
+ * `cassio node --check-config`: reads the settings as a starting node would, and shows each value
+ * and its source, except the secret. It opens neither the data directory nor a port.
  *
  * @throws CassioError CASSIO_CONFIG
  */
@@ -83,7 +83,7 @@ function effective(
   const text = texts[attribute]
   const source = sourceOf(attribute)
   const fallback = 'default' in flag.row ? flag.row.default : undefined
-  // A node that joins learns its address from how it reaches the others.
+  // A joining node derives its address from its connection to the others, so it is unknown here.
   const isUnknown = text === undefined && texts.join !== undefined && ADDRESSES.includes(name)
   const value = isUnknown
     ? null
@@ -105,7 +105,7 @@ function namesOf(flag: NodeFlag): string[] {
   return former === undefined ? [flag.name] : [flag.name, former]
 }
 
-/** The name under which a flag or variable was given. */
+/** Returns the name, present or former, under which the user gave this setting. */
 function givenName(flag: NodeFlag, given: Texts): string {
   const text = given[attributeName(flag.name)]
   return namesOf(flag).findLast((name) => given[attributeName(name)] === text)!
@@ -117,10 +117,7 @@ function renderSource({ name, from, line }: Effective, file: string | null): str
   return from === 'file' ? `${file}:${line}` : from
 }
 
-/**
- * Warns about variables that are probably misspelt. Others with this prefix may come from
- * Kubernetes.
- */
+/** Warns about CASSIO_* variables that resemble a known name. Kubernetes may set others. */
 function misspeltVariables(environment: Texts): string[] {
   const flags = allFlags(NODE_OPTION_TABLE)
   const known = flags.map(({ name }) => environmentName(name))
@@ -135,7 +132,7 @@ function misspeltVariables(environment: Texts): string[] {
   })
 }
 
-/** Variables of the command and of buckets, which are no options of a node. */
+/** Valid variables that are not node options: they configure the command line or S3. */
 const OTHER_VARIABLES: readonly string[] = Object.freeze(
   [
     'SECRET',

@@ -6,7 +6,7 @@ import type { NearbyCluster } from '../local-cluster/nearby'
 import { type Texts, withSettingsFile } from './node-settings'
 
 /**
- * Finds the addresses of a settings file's own node and of the others that it names.
+ * Reads a node's settings file for the addresses and credentials that a client needs.
  *
  * @throws CassioError CASSIO_CONFIG
  */
@@ -25,14 +25,14 @@ export async function nodeInFile(path: string, environment: Texts): Promise<Near
   const own = listen === undefined ? [advertise ?? []].flat() : fromHere(listen)
   const others = [...splitList(members), ...splitList(join)]
   const addresses = [...own, ...others]
-  // Without a certificate of its own, the node's CAs are only those of its clients.
+  // Without `tlsCert`, `tlsCa` only verifies the node's clients, and cannot verify the node.
   const files = tlsCert === undefined ? {} : { certificateFile: tlsCert, caFile: tlsCa }
   if (addresses.length > 0)
     return { addresses: [...new Set(addresses)], secretFile, secretFileAlso, ...files }
   throw configError(`${path} names no node: listen, members and join are all missing`)
 }
 
-/** Loopback reaches a node that listens on all addresses. A container may have no `::1`. */
+/** Maps a wildcard address to loopback. `::` also gets 127.0.0.1, as `::1` may be missing. */
 function fromHere(listen: string): string[] {
   const { host, port } = parseAddress(listen)
   const hosts = host === '::' ? ['::1', '127.0.0.1'] : [host === '0.0.0.0' ? '127.0.0.1' : host]

@@ -8,7 +8,7 @@ import {
 } from '../commands/node-flags'
 import type { FileSetting } from './parse-settings'
 
-/** Values as text, by attribute name. */
+/** Settings as text, keyed by the camel-case name of their flag. */
 export type Texts = Readonly<Record<string, string | undefined>>
 
 export interface LayeredSettings<Given extends Texts> {
@@ -46,11 +46,11 @@ export async function withSettingsFile<Given extends Texts>(
   return { texts: texts as Given, inFile }
 }
 
-/** Settings of the nodes that `cluster start` itself needs, too. */
+/** The node settings that `cluster start` also needs for itself. */
 const OF_CLUSTER = Object.freeze(['rf', 'secretFile', 'secretFileAlso', 'tlsCa'])
 
 /**
- * The flags of `cluster start`, completed from its settings file.
+ * Returns the flags of `cluster start`, with missing ones taken from its settings file.
  *
  * @throws CassioError CASSIO_CONFIG that lists every mistake in the file.
  */

@@ -26,29 +26,27 @@ export interface Mistake {
 }
 
 export interface ParsedSettings {
-  /** Settings by attribute name, as commander names the flags. Those with a mistake are missing. */
+  /** The valid settings, keyed by the camel-case name of their flag. */
   readonly settings: ReadonlyMap<string, FileSetting>
-  /** In the order of their lines. */
+  /** Sorted by line. */
   readonly mistakes: readonly Mistake[]
 }
 
-/**
- * Thrown for text that contains no settings at all, whose lines are not worth reporting one by one.
- */
+/** Thrown if the text has no settings at all, so that listing its errors would not help. */
 export class NoSettings extends Error {}
 
 const EXAMPLE = '`listen: 127.0.0.1:9000`'
 
-/** Further unknown names get no suggestion, as comparing them with all known names takes time. */
+/** Only this many unknown names get a "did you mean", because finding one is slow. */
 const SUGGESTIONS_MAX = 100
 
-/** Settings need about five open tokens of the parser. */
+/** Limits the depth of the YAML parser's stack. A valid settings file needs about 5. */
 const OPEN_TOKENS_MAX = 100
 
 /**
- * Parses settings in YAML: names of flags as keys, and values as flags take them, or lists. All
- * values are read as text, since YAML's types would turn the rack 007 into a number, and the
- * datacenter `no` into `false`. Pure.
+ * Parses settings in YAML. Each key is the name of a flag, and each value is what the flag would
+ * take, or a list. All values are read as text, since YAML's types would turn the rack 007 into a
+ * number, and the datacenter `no` into `false`. Pure.
  *
  * @param given Text whose lines end in \n.
  * @throws NoSettings
@@ -62,7 +60,7 @@ export function parseSettings(given: string, flags: readonly NodeFlag[]): Parsed
   whole.read(text, 1)
   const byEntry = new SettingsReader(flags)
   if (whole.hasSyntaxError) {
-    // An error may hide what follows it, so each entry is parsed alone.
+    // A syntax error may hide later errors, so each top-level entry is also parsed on its own.
     for (const { entry, line } of entriesOf(text)) {
       if (!DOCUMENT_MARK.test(entry)) byEntry.read(entry, line)
     }
@@ -74,10 +72,7 @@ export function parseSettings(given: string, flags: readonly NodeFlag[]): Parsed
 
 const DOCUMENT_MARK = /^(---|\.\.\.|%)/
 
-/**
- * Splits the text before each line that begins an entry: not with a space, a comment or a list
- * item.
- */
+/** Splits the text into top-level entries, each with the number of its first line. */
 function entriesOf(text: string): { entry: string; line: number }[] {
   let line = 1
   return text.split(/\n(?=[^\s#-]|-[^\s])/).map((entry) => {
@@ -88,8 +83,8 @@ function entriesOf(text: string): { entry: string; line: number }[] {
 }
 
 /**
- * Nesting of a thousand brackets exhausts the stack, and V8 may then end the process instead of
- * throwing an error.
+ * Detects deep nesting before the text is parsed. A thousand nested brackets exhaust the stack, and
+ * V8 may then abort the process instead of throwing an error.
  */
 export function isTooDeep(text: string): boolean {
   const parser = new Parser()
@@ -144,7 +139,7 @@ class SettingsReader {
     this.firstLine = firstLine
     const { contents, errors, warnings } = parseDocument(text, {
       schema: 'failsafe',
-      // This class reports duplicates itself, with the line of the first.
+      // `addPair` reports duplicate keys itself, with the line of the first occurrence.
       uniqueKeys: false,
       prettyErrors: false,
       lineCounter: this.lines,
@@ -272,7 +267,7 @@ class SettingsReader {
   }
 
   private lineAt(offset: number): number {
-    // Before the end of the first line the counter reports line 0.
+    // The counter may report line 0 for an offset in the first line.
     return this.firstLine - 1 + Math.max(1, this.lines.linePos(offset).line)
   }
 
@@ -300,7 +295,7 @@ function clip(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length)}…`
 }
 
-/** Where an error begins. For a quote that is not closed the parser reports the end of the text. */
+/** Returns where an error begins. The parser reports an unclosed quote at the text's end. */
 function startOf(
   { code, pos: [at] }: YAMLError,
   pairs: readonly Pair<Node | null, Node | null>[],
@@ -313,10 +308,7 @@ function startOf(
 
 const EXPECTED_PAIR = `expected a name, a colon, a space and a value, such as ${EXAMPLE}`
 
-/**
- * Describes an error without the parser's message, which repeats the text, and that may be a
- * secret.
- */
+/** Describes a YAML error. The parser's own message is not used, as it may quote a secret. */
 export function describe({ code }: YAMLError, lineText: string): string {
   switch (code) {
     case 'TAB_AS_INDENT':

@@ -9,10 +9,9 @@ export interface CheckedSettings<Given extends Texts> extends LayeredSettings<Gi
 }
 
 /**
- * Reads a node's settings from flags, variables and a file, and checks them together like a start
- * does.
+ * Reads a node's settings from flags, variables and a file, and validates them as a start would.
  *
- * @throws CassioError CASSIO_CONFIG that names the places of settings that contradict each other.
+ * @throws CassioError CASSIO_CONFIG that says where each conflicting setting was given.
  */
 export async function readSettings<Given extends Texts>(
   given: Given,
@@ -29,7 +28,7 @@ export async function readSettings<Given extends Texts>(
   }
 }
 
-/** Adds the settings file to the flags and variables. @throws as `readSettings`. */
+/** Merges the settings file, if any, into the flags and variables. Throws like `readSettings`. */
 export async function addSettingsFile<Given extends Texts>(
   given: Given,
   environment: Texts,

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 /** The settings of the node that a system package runs on this machine. */
 export const SERVICE_SETTINGS = '/etc/cassiopeia/cassiopeia.yaml'
 
-/** The path of these settings, if such a package is installed. */
+/** Returns `SERVICE_SETTINGS` if that file exists. */
 export function findServiceSettings(): string | undefined {
   return existsSync(SERVICE_SETTINGS) ? SERVICE_SETTINGS : undefined
 }

@@ -13,21 +13,18 @@ import {
   parseSettings,
 } from './parse-settings'
 
-/**
- * Enough for fifty settings with a page of comments each, but not for a log or a dump given by
- * mistake.
- */
+/** Ample for settings with comments, but refuses a log or a dump that was given by mistake. */
 const FILE_BYTES_MAX = 64 * 1024
 
-/** Further mistakes are only counted. */
+/** An error lists this many mistakes, and only counts the rest. */
 const MISTAKES_SHOWN = 20
 
 /**
- * Reads the settings of a file, by attribute name. Relative paths are resolved from the file's
- * directory.
+ * Reads a file's settings, keyed by the camel-case name of their flag. Relative paths are resolved
+ * from the file's directory.
  *
- * @throws CassioError CASSIO_CONFIG when the file cannot be read or is not a settings file; when it
- *   has mistakes, all of them are listed.
+ * @throws CassioError CASSIO_CONFIG when the file cannot be read, is not a settings file, or has
+ * mistakes, which the error lists.
  */
 export async function readSettingsFile(
   path: string,

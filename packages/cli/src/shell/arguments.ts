@@ -11,8 +11,8 @@ import {
 import type { TextOrBytes, Word } from './parse'
 
 /**
- * The words after a verb. `positions` says for each switch how many operands came before it, each
- * time it was given.
+ * The words after a verb, split into operands and options. `positions` records, for each occurrence
+ * of a switch, how many operands came before it.
  */
 export interface SortedWords {
   readonly operands: readonly TextOrBytes[]

@@ -13,14 +13,14 @@ import { renderText } from '../output/value'
 import { findVerb, VERBS } from '../verbs'
 import { foreignWord } from './foreign-words'
 
-/** The part of a session that built-in words read and change. */
+/** The part of a session that the built-in commands read and change. */
 export interface ShellState {
   consistency: ConsistencyLevel | undefined
-  /** Undefined for the default one. */
+  /** Undefined for the default keyspace. */
   keyspace: string | undefined
-  /** Those that the client knows of. */
+  /** The keyspaces that the client knows of. */
   readonly keyspaces: readonly Keyspace[]
-  /** @throws CassioError CASSIO_NO_KEYSPACE, which lists the right names. */
+  /** @throws CassioError CASSIO_NO_KEYSPACE, which lists the existing keyspaces. */
   checkKeyspace(name: string, signal: AbortSignal): Promise<void>
   timing: boolean
   readonly interactive: boolean
@@ -28,7 +28,7 @@ export interface ShellState {
   write(text: string): void
 }
 
-/** A word that changes the shell itself, and nothing in the cluster. */
+/** A command that affects only the shell, not the cluster. */
 export interface Builtin extends HelpEntry {
   readonly name: string
   /** The words that may follow, for completion. */
@@ -59,7 +59,7 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
     },
   },
   {
-    // With options, the line is one of the verb `keyspace`.
+    // If the line has options, the verb `keyspace` runs instead of this built-in command.
     name: 'keyspace',
     usage: 'keyspace [NAME]',
     summary: 'show or set the keyspace of later verbs on keys',
@@ -115,7 +115,7 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
   quit('exit'),
 ])
 
-/** Every word with which a line may begin. */
+/** Returns the names of all verbs and built-in commands. */
 export function wordsOfShell(): string[] {
   return [...new Set([...VERBS, ...BUILTINS].map((each) => each.name))]
 }

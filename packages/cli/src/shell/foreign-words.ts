@@ -1,8 +1,6 @@
 /**
- * Commands of redis-cli, cqlsh, etcdctl and Unix, and their equivalents here. Pure.
- *
- * They are needed besides `nearest`, which would suggest a verb that is spelt alike but does
- * something else.
+ * Maps our commands to their names in redis-cli, cqlsh, etcdctl and Unix, for the hint after an
+ * unknown verb. Going by spelling alone, `nearest` would suggest verbs that do something else.
  */
 const FOREIGN_WORDS: Readonly<Record<string, readonly string[]>> = Object.freeze({
   'set KEY VALUE': ['insert', 'update', 'hset'],

@@ -5,18 +5,18 @@ import { PRIVATE_FILE } from '@cassiopeia/env'
 import { TOKEN_PREFIX } from '@cassiopeia/protocol'
 
 const LINES_MAX = 1_000
-/** Longer lines are not kept, such as one with a pasted file. */
+/** Longer lines, such as a pasted file, are not saved. */
 const LINE_LENGTH_MAX = 4_096
 
 /**
- * Lines typed in earlier shells, one per line of a file. Each line is appended when it is typed, so
- * that shells that run side by side do not overwrite each other's. If the file cannot be read or
- * written, the shell works without a history.
+ * The shell's history file. Each line is appended as soon as it is typed, so that concurrent shells
+ * do not overwrite each other's lines. If the file cannot be read or written, the shell works
+ * without a history.
  */
 export class History {
   constructor(private readonly path: string | undefined) {}
 
-  /** Newest first, as readline expects them. */
+  /** Returns the lines newest first, as readline expects. */
   load(): string[] {
     if (this.path === undefined) return []
     try {
@@ -35,7 +35,7 @@ export class History {
 
   add(line: string): void {
     if (this.path === undefined || line.trim() === '' || line.length > LINE_LENGTH_MAX) return
-    // A token is a credential.
+    // A token is a credential, so a line that contains one is never saved.
     if (line.includes(TOKEN_PREFIX)) return
     try {
       appendFileSync(this.path, `${line}\n`, { mode: PRIVATE_FILE })
@@ -47,7 +47,7 @@ export class History {
 
 export const HISTORY_LINES_MAX = LINES_MAX
 
-/** CASSIO_HISTORY names another file. If it is `off` or empty, no history is kept. */
+/** Returns the history file, which CASSIO_HISTORY can override, or disable with `off` or ''. */
 export function historyPath(
   environment: Readonly<Record<string, string | undefined>>,
 ): string | undefined {

@@ -1,9 +1,8 @@
-/** Prints a message that does not answer a command, such as the death of a node. */
 type Printer = (text: string) => void
 
 /**
- * Messages about events beside a running shell, which are shown immediately. The shell's prompt
- * replaces the printer while it runs, so that a message does not garble the line being typed.
+ * Shows messages about background events, such as a node's death, as they happen. An interactive
+ * shell installs its own printer, so that a message does not garble the line being typed.
  */
 export class Notices {
   constructor(private print: Printer) {}

@@ -34,7 +34,7 @@ export class ShellSyntaxError extends Error {
     readonly at: number,
     /** Advice, if the message has none. */
     readonly advice?: string,
-    /** The quote that is not closed. A following line may close it. */
+    /** The quote character that was left open. A following line may close it. */
     readonly openQuote?: string,
   ) {
     super(message)
@@ -246,15 +246,12 @@ function checkPairs(text: string, start: number): void {
   throw new ShellSyntaxError(`\\u${half} is half of a pair of surrogates`, start)
 }
 
-/**
- * Runs of ordinary characters: outside quotes, inside double quotes, and in unquoted text with
- * escapes.
- */
+/** Runs of ordinary characters: outside quotes, inside double quotes, and for `decodeEscapes`. */
 const BARE = /[^ \t\r\n'"]+/y
 const PLAIN = /[^"\\]+/y
 const UNESCAPED = /[^\\]+/y
 
-/** The characters at `at` that match `pattern`, which is sticky: at least one. */
+/** Returns the match of the sticky `pattern` at `at`. The caller ensures that there is one. */
 function runOf(pattern: RegExp, text: string, at: number): string {
   pattern.lastIndex = at
   return pattern.exec(text)![0]

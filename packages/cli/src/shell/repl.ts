@@ -15,9 +15,7 @@ export class Repl {
   private readonly readline: Interface
   /** Lines typed or pasted while a verb runs. */
   private readonly waiting: string[] = []
-  /**
-   * Earlier lines of a verb with an open quote, such as pasted JSON. The next line continues it.
-   */
+  /** The lines so far of a command with an open quote. The next line continues them. */
   private begun = ''
   private running: AbortController | undefined
   private isClosed = false
@@ -42,7 +40,7 @@ export class Repl {
       new Promise((resolve) => this.readline.question(question, { signal }, resolve))
     this.readline.on('line', (line) => this.onLine(line))
     this.readline.on('SIGINT', () => this.onInterrupt())
-    // The terminal may be closed.
+    // Reading fails if the terminal has been closed.
     this.readline.on('error', () => this.readline.close())
   }
 

@@ -7,7 +7,7 @@ const BYTES_ARE = 'write bytes that are not text as "\\xNN"'
 
 /**
  * Runs the lines of standard input until it ends, or until `quit`. Only answers go to standard
- * output. After a line that fails the script continues, unless the output is lost.
+ * output. The script continues after a failed line, but stops if standard output fails.
  *
  * @param stop Interrupts the running line, and skips the rest.
  * @returns the number of lines that failed.

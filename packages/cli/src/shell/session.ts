@@ -23,7 +23,7 @@ export type LineOutcome = 'done' | 'failed' | 'quit'
 export interface ScriptLine {
   /** The first line is 1. */
   readonly line: number
-  /** Aborted when the script must not continue. */
+  /** Aborts when the script must not continue. */
   readonly end: AbortSignal
 }
 
@@ -35,15 +35,15 @@ export interface SessionOptions {
   readonly consistency?: ConsistencyLevel
   readonly keyspace?: string | undefined
   readonly timeoutMs?: number
-  /** Whether a user types the lines. If so, the time of each verb is printed. */
+  /** Whether a user types the lines. If so, each verb's elapsed time is printed. */
   readonly interactive: boolean
   readonly monotonicMs: () => number
   readonly readFile: (path: string) => Promise<Buffer>
 }
 
 /**
- * Runs lines of the shell one after another. They come from `repl` on a terminal, or from `script`.
- * Answers go to standard output, errors and times to standard error.
+ * Runs the shell's lines one after another. They come from `repl.ts` on a terminal, or else from
+ * `script.ts`. Answers go to standard output, errors and timings to standard error.
  */
 export class Session {
   consistency: ConsistencyLevel | undefined
@@ -64,9 +64,9 @@ export class Session {
   }
 
   /**
-   * Never rejects: errors are printed, and the next line may run.
+   * Runs one line. Never rejects: errors are printed, so that the next line can run.
    *
-   * @param script The line's place in a script; undefined if a user typed it.
+   * @param script Where the line is in a script; undefined if a user typed it.
    */
   async runLine(line: string, stop: AbortSignal, script?: ScriptLine): Promise<LineOutcome> {
     const startMs = this.options.monotonicMs()
@@ -96,7 +96,8 @@ export class Session {
 
   async checkKeyspace(name: string, signal: AbortSignal): Promise<void> {
     const { client, timeoutMs, interactive } = this.options
-    // A script goes on after an error. Its next lines must fail, and not use the former keyspace.
+    // A script continues after an error, so switch before the check: if the name is wrong, the next
+    // lines must fail rather than use the previous keyspace.
     if (!interactive) this.keyspace = name
     if (name === '') throw invalid('the name of the keyspace is empty')
     if (name === DEFAULT_KEYSPACE) return
@@ -117,7 +118,7 @@ export class Session {
     const { client, io, timeoutMs, readFile } = options
     return {
       client,
-      // A getter, because reading `options.connected` may start a new attempt.
+      // A getter, because reading `options.connected` may start a new attempt to connect.
       get connected() {
         return options.connected
       },
@@ -170,7 +171,7 @@ function parseVerb([first, ...rest]: readonly Word[]): VerbInput {
   return parseArguments(verb, rest)
 }
 
-/** A name that is also a verb's means the verb if the line has options. */
+/** Finds a built-in command. If a verb has the same name, a line with options means the verb. */
 function findBuiltin([first, ...rest]: readonly Word[]): Builtin | undefined {
   const name = String(first!.value).toLowerCase()
   if (rest.some(isOption) && findVerb(name) !== undefined) return undefined

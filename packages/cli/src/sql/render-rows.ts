@@ -5,13 +5,13 @@ import { renderText, toJson } from '../output/value'
 
 /** Renders the results of SQL. Pure. */
 
-/** A longer value does not widen its column for all rows. */
+/** Limits a column's width, so that one long value does not widen all rows. */
 const WIDTH_MAX = 60
-/** Characters that take two columns of a terminal, and those that take none. */
+/** WIDE characters take two columns of a terminal, and MARKS take none. */
 const WIDE = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Hangul}\p{Emoji_Presentation}！-｠]/gu
 const MARKS = /\p{M}/gu
 
-/** The header, then a line for each row. `renderTable` is too slow for thousands of rows. */
+/** Returns the header and a line per row. `renderTable` is too slow for thousands of rows. */
 export function tableLines({ columns, rows }: SqlRows, style: Style): string[] {
   const cells = [columns.map(cellText), ...rows.map((row) => row.map(cellText))]
   const layout = columns.map((_, i) => ({
@@ -27,7 +27,7 @@ export function tableLines({ columns, rows }: SqlRows, style: Style): string[] {
   return [style.dim(lines[0]!), ...lines.slice(1)]
 }
 
-/** Text is quoted if it could be taken for something else, or could control a terminal. */
+/** Formats a value. Text is quoted if it is ambiguous, or could control a terminal. */
 export function cellText(value: SqlValue): string {
   if (value === null) return 'NULL'
   if (typeof value !== 'string') return plainText(value)
@@ -36,7 +36,7 @@ export function cellText(value: SqlValue): string {
   return isEscaped || /^$|^NULL$|^["\s]|^x'|\s$/.test(value) ? quoted : value
 }
 
-/** A line of CSV with its CRLF. Text that a spreadsheet would run gets an apostrophe before it. */
+/** Formats a CSV line. An apostrophe keeps a spreadsheet from running text as a formula. */
 export function csvLine(values: readonly SqlValue[]): string {
   const cells = values.map((value) => {
     if (typeof value !== 'string') return value === null ? '' : plainText(value)

@@ -17,7 +17,7 @@ import { columnsOf, separatorOf } from '../verbs/transfer/table-flags'
 import type { VerbCall } from '../verbs/verb'
 import { tableLines } from './render-rows'
 
-/** Carries out `cassio sql --import FILE`. @param timeoutMs The time for each write. */
+/** Runs `cassio sql --import FILE`. `timeoutMs` applies to each write. */
 export async function runSqlImport(call: VerbCall, file: string, timeoutMs: number): Promise<void> {
   const { input, request } = call
   const reading = {
@@ -70,7 +70,7 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
   }
 }
 
-/** Positions in a file mean nothing once it has changed. */
+/** Returns the checkpoint for `--resume`, valid only for the same file, cluster and options. */
 async function stateOf(
   path: string,
   { clusterId }: { readonly clusterId: string },

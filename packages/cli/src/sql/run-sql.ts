@@ -11,24 +11,23 @@ import { cellText, csvLine, rowJson, tableLines } from './render-rows'
 import { runSqlImport } from './run-import'
 import { parameterOf, type Statement, splitStatements } from './statements'
 
-/** A node may have to fill its view first, and a person can press Ctrl-C. */
+/** A long default: a node may first have to load the tables, and the user can press Ctrl-C. */
 const TIMEOUT_MS = 60_000
 /** Rows are printed in blocks of this many. */
 const BLOCK_ROWS = 1_000
 const TABLE = /^(\w+)=(.*)$/s
 const IMPORT_FLAGS = ['resume', 'replace', 'into', 'columns', 'separator', 'trim', 'encoding']
-/** Options that have a meaning only beside one of some others. */
+/** Each of these options is valid only together with one of the options listed for it. */
 const NEEDS: Readonly<Record<string, readonly string[]>> = {
   plan: ['schema', 'import'],
   drop: ['schema'],
   ...Object.fromEntries(IMPORT_FLAGS.map((name) => [name, ['import']])),
 }
 
-/** Carries out `cassio sql`. */
 export async function runSql(call: VerbCall): Promise<VerbOutcome> {
   const { input, request } = call
   checkFlags(input)
-  // `--table` takes all words up to the next option, and so also the statement.
+  // `--table` takes all words up to the next option, which may include the statement.
   const given = input.values('table')
   const count = given.findIndex((word) => typeof word !== 'string' || !TABLE.test(word))
   if (count === 0) throw invalid('--table must be NAME=PREFIX, as users=user/')
@@ -202,7 +201,7 @@ async function printSchema(call: VerbCall, limits: SqlOptions): Promise<void> {
 
 async function printState(call: VerbCall, limits: SqlOptions): Promise<void> {
   const { sql } = await call.connect()
-  // This waits until the view is full.
+  // This call waits until the node has loaded all tables into its SQLite view.
   await sql.schema(limits)
   const state = await sql.state(limits)
   const rows = state.tables.map(({ name, rows, bytes, isRefused, skipped }) => {

@@ -3,9 +3,9 @@ import type { TextOrBytes } from '../shell/parse'
 
 export interface Statement {
   readonly sql: string
-  /** Whether it changes rows. */
+  /** Whether the statement changes rows. */
   readonly isWrite: boolean
-  /** Its first word, in capitals. */
+  /** The statement's first word, in upper case. */
   readonly verb: string
 }
 
@@ -30,7 +30,7 @@ export function splitStatements(text: string): Statement[] {
   for (const token of tokenizeSql(text)) {
     if (token.text === ';') end(token.from)
     else {
-      // Counted here, so that a parenthesis that is left open does not affect the next statement.
+      // `depth` restarts at each statement, so an unclosed parenthesis cannot affect the next.
       if (depth === 0) words.push(token.text.toUpperCase())
       depth += token.text === '(' ? 1 : token.text === ')' ? -1 : 0
     }
@@ -40,8 +40,8 @@ export function splitStatements(text: string): Statement[] {
 }
 
 /**
- * A word is a number only if that number prints as the same word, so 007 and 1.10 stay text.
- * A word in double quotes is the text between them. Pure.
+ * Converts a word to an SQL parameter. It becomes a number only if that number prints as the same
+ * word, so 007 and 1.10 stay text. A word in double quotes becomes the text between them. Pure.
  */
 export function parameterOf(word: TextOrBytes): SqlParameter {
   if (typeof word !== 'string') return word

@@ -3,8 +3,8 @@ const RETURN = 0x0d
 const NOTHING = Buffer.alloc(0)
 
 /**
- * Splits text that arrives in pieces into lines, each with its line end: \n or \r\n, or \r in a
- * text without any \n, as old Macs wrote. Pure.
+ * Splits chunks of text into lines, keeping their line ends. A line ends with \n or \r\n, or with
+ * \r if the text has no \n at all, as on old Macs. Pure.
  */
 export class LineSplitter {
   private newline = NEWLINE
@@ -31,7 +31,7 @@ export class LineSplitter {
     yield* this.splitAtReturns()
   }
 
-  /** The remaining lines, once the text has ended. */
+  /** Yields the remaining lines once the text has ended. */
   *end(): Generator<Buffer> {
     if (!this.isSettled) yield* this.splitAtReturns()
     if (this.length > 0) yield this.take(NOTHING)

@@ -5,7 +5,7 @@ import { LineSplitter } from './line-splitter'
 const LINE_BYTES_MAX = 80 * 1024 * 1024
 
 export interface TextOptions {
-  /** Advice for text that is refused, other than saving it as UTF-8: a clause. */
+  /** A clause for error advice: what the user can do other than save the text as UTF-8. */
   readonly otherwise?: string | undefined
   readonly lineBytesMax?: number
 }

@@ -73,7 +73,7 @@ export interface TouchRequest extends RequestOptions {
   readonly ttlMs: number
 }
 
-/** Options for deleting all keys that are found. */
+/** Options for `deletePrefix` and `deleteAll`. */
 export interface DeleteFoundRequest extends RequestOptions {
   readonly onProgress: (report: { readonly deleted: number }) => void
 }
@@ -81,7 +81,7 @@ export interface DeleteFoundRequest extends RequestOptions {
 /** Options for calls without a consistency level. */
 export type CallRequest = Omit<RequestOptions, 'consistency'>
 
-/** The methods of `CassioClient` that verbs need. Tests replace them with a map. */
+/** The methods of `CassioClient` that verbs need. Tests use an in-memory fake. */
 export interface VerbClient {
   set(key: TextOrBytes, value: unknown, options: WriteRequest): Promise<WriteReceipt>
   del(key: TextOrBytes, options: WriteRequest): Promise<WriteReceipt>
@@ -124,7 +124,7 @@ export interface VerbClient {
   clusterMap(): ClusterMap
 }
 
-/** Options for every request of a call. */
+/** The options that a verb passes with each of its requests. */
 export interface RequestOptions {
   readonly consistency?: ConsistencyLevel
   readonly timeoutMs?: number

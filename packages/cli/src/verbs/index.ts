@@ -26,7 +26,10 @@ import { fetchVerb, files, put } from './transfer/file-verbs'
 import { importVerb } from './transfer/import-verb'
 import type { Verb } from './verb'
 
-/** All verbs, in the order of the help texts. Each subfolder has the verbs of one subject. */
+/**
+ * All verbs, in the order of the help. `verb.ts` defines what a verb is, and `run.ts` runs one.
+ * Each subfolder has the verbs of one subject.
+ */
 export const VERBS: readonly Verb[] = Object.freeze([
   set,
   get,

@@ -10,13 +10,10 @@ import type { RequestOptions, VerbClient } from './client'
 import { clientInKeyspace, knownKeyspaces } from './in-keyspace'
 import type { VerbCall, VerbInput, VerbOutcome } from './verb'
 
-/**
- * Asks the user a question, until `signal` is aborted. The end of the input counts as an empty
- * answer.
- */
+/** Asks the user a question, unless `signal` aborts. End of input counts as an empty answer. */
 export type Ask = (question: string, signal: AbortSignal) => Promise<string>
 
-/** The environment in which a verb runs: the shell, or a command. */
+/** What a verb runs in: either the shell, or a one-off command such as `cassio get`. */
 export interface VerbHost {
   readonly client: VerbClient
   readonly connected: Promise<void>
@@ -42,11 +39,11 @@ export interface VerbHost {
 export const TIMEOUT_MS_MAX = 600_000
 
 /**
- * Runs one verb. When `stop` is aborted this ends immediately, even if the work itself ignores the
- * signal.
+ * Runs one verb. When `stop` aborts, this rejects immediately even if the verb ignores the signal,
+ * unless the verb has `endsInOrder`.
  *
- * @param end Aborted with `stop`, and also when the output is lost, because the remaining answers
- *   cannot be printed then.
+ * @param end Aborts with `stop`, and also when standard output fails. It stops verbs that only
+ * read, whose remaining answers could not be printed.
  * @throws CassioError
  */
 export async function runVerb(
@@ -82,14 +79,13 @@ export async function runVerb(
         await host.write(`${asJson ? renderJson(json) : text}\n`)
       },
       showProgress: (text) => {
-        // With --json a program reads standard error, too.
+        // With --json, standard error is parsed by a program too, so it gets no progress.
         if (!signal.aborted && !asJson) host.progress.show(text)
       },
       isWatched: host.isWatched === true,
       note: (text, json) => {
         host.progress.clear()
-        // The reader of the output has ended, like `head` when it has enough, and needs no
-        // messages.
+        // The reader has closed our output, as `head` does when it has enough: stay quiet.
         if (signal.aborted && !stop.aborted) return
         if (!asJson) host.note(text)
         else if (json !== undefined) host.note(renderJson(json))
@@ -117,7 +113,7 @@ export async function runVerb(
 function keyspaceOf(input: VerbInput, host: VerbHost): string | undefined {
   if (!input.verb.takesKeyspace) return undefined
   const name = input.text('keyspace') ?? host.keyspace
-  // An empty variable in a script must not turn a verb against the default keyspace.
+  // An unset variable in a script must not make a verb act on the default keyspace.
   if (name === '') throw invalid(`--keyspace needs a name; ${DEFAULT_KEYSPACE} is the usual one`)
   return name === DEFAULT_KEYSPACE ? undefined : name
 }

@@ -42,7 +42,7 @@ export const sql: Verb = {
   endsInOrder: true,
   endsByInterrupt: true,
   run(call) {
-    // Other commands do not load this code.
+    // Loaded lazily, so that other commands start faster.
     return (require('../sql/run-sql') as typeof import('../sql/run-sql')).runSql(call)
   },
 }

@@ -33,21 +33,15 @@ export interface Verb {
   readonly surplus?: string
   /** Whether the verb has the option `--consistency`. */
   readonly takesConsistency: boolean
-  /** Whether it works on the keys of a keyspace: that of `--keyspace`, or that of the shell. */
+  /** Whether the verb uses the keyspace given by `--keyspace` or selected in the shell. */
   readonly takesKeyspace?: boolean
   /** Whether the verb changes data. If so, it is completed even after its output was closed. */
   readonly isWrite?: boolean
-  /**
-   * Whether the verb has to clean up after an interruption. It then ends by itself soon, and is not
-   * abandoned.
-   */
+  /** Whether the verb cleans up after an interruption, so `runVerb` must wait for it to end. */
   readonly endsInOrder?: boolean
-  /**
-   * Whether an interruption is the normal end of the verb. Its answer is then still printed, and
-   * decides the exit code.
-   */
+  /** Whether an interruption is the verb's normal end, so that its answer is still printed. */
   readonly endsByInterrupt?: boolean
-  /** Whether it needs no node for this input. As a command it then looks for no cluster. */
+  /** Whether the verb needs no node for this input. If so, no cluster is looked for. */
   isOffline?(input: VerbInput): boolean
   run(call: VerbCall): Promise<VerbOutcome>
 }
@@ -68,11 +62,11 @@ export interface VerbOption {
   readonly value?: string
   readonly summary: string
   /**
-   * Whether it may have several values, after one option or several. It takes all words up to
-   * the next option, also those that were meant as operands.
+   * Whether the option takes several values. It may be repeated, and it consumes all words up to
+   * the next option, even words that were meant as operands.
    */
   readonly many?: boolean
-  /** Whether the value is a key or part of one: text or bytes. */
+  /** Whether the value is a key or a prefix, and so may be bytes rather than text. */
   readonly isData?: boolean
   /** The allowed values, for completion and help. */
   readonly choices?: readonly string[]
@@ -86,9 +80,9 @@ export interface VerbCall {
   connect(): Promise<VerbClient>
   /** The client, which may not be connected yet. */
   readonly client: VerbClient
-  /** The keyspace of the client's calls on keys. Undefined for the default one. */
+  /** The keyspace that `client` uses for keys. Undefined for the default keyspace. */
   readonly keyspace?: string | undefined
-  /** The keyspace of the shell or of CASSIO_KEYSPACE, also if the verb does not use it. */
+  /** The keyspace selected in the shell or by CASSIO_KEYSPACE, even if the verb ignores it. */
   readonly hostKeyspace?: string | undefined
   readonly input: VerbInput
   readonly request: RequestOptions
@@ -96,8 +90,8 @@ export interface VerbCall {
   /** Environment variables of the command. */
   readonly environment: Readonly<Record<string, string | undefined>>
   /**
-   * Prints one answer: the text, or with `--json` one line of JSON made by `toJson`. Resolves when
-   * the reader can take more.
+   * Prints one answer: `text`, or with `--json` the value `json`, which must come from `toJson`.
+   * Resolves when the output can take more.
    */
   print(text: string, json: unknown): Promise<void>
   /** Writes a line to standard error. With `--json` it writes `json` instead, if there is any. */
@@ -160,7 +154,7 @@ export function usageOf(verb: Verb): string {
   return [verb.name, ...operands, ...options].join(' ')
 }
 
-/** Such as `--ttl DURATION` or `--key KEY...`. */
+/** Returns text such as `--ttl DURATION` or `--key KEY...`. */
 export function optionUsage({ name, value, many }: VerbOption): string {
   return value === undefined ? `--${name}` : `--${name} ${value}${many ? '...' : ''}`
 }
@@ -215,13 +209,13 @@ export class VerbInput {
     throw invalid(`--${name} must be text, not bytes`)
   }
 
-  /** The value of an option that is a key or part of one. */
+  /** Reads an option that is a key or a prefix, as text or bytes. */
   data(name: string): TextOrBytes | undefined {
     const value = this.options.get(name)
     return typeof value === 'string' || Buffer.isBuffer(value) ? value : undefined
   }
 
-  /** The values of an option that may have several. */
+  /** Reads an option that takes several values. */
   values(name: string): readonly TextOrBytes[] {
     const value = this.options.get(name)
     return Array.isArray(value) ? value : []

@@ -87,9 +87,9 @@ export interface TokenInfo {
   readonly user: string
   /** When it was issued, in milliseconds since the Unix epoch. */
   readonly issuedMs: number
-  /** The earliest of the token's own expiry and those of its limits. */
+  /** The earliest expiry of the token and its `limits`. */
   readonly expiresAtMs: number
-  /** One for each restriction that `narrowToken` has added. All of them apply. */
+  /** The restrictions that `narrowToken` has added. All of them apply. */
   readonly limits: readonly TokenLimits[]
 }
 
@@ -204,12 +204,11 @@ export class ClientAccess {
   }
 
   /**
-   * Adds a permission to those of a user.
+   * Adds a permission to a user.
    * @throws CassioError CASSIO_REFUSED if a rule of `ACL SETUSER` withholds this kind of access,
-   *   and to lift that would let other grants take effect too.
+   * and lifting that rule would activate other grants too.
    * @throws TypeError when a grant of keys or channels has no `prefix`.
-   * @example
-   * await client.access.grant('shop', { kind: 'read', prefix: 'prices/' })
+   * @example await client.access.grant('shop', { kind: 'read', prefix: 'prices/' })
    */
   async grant(name: string, grant: GrantRequest, options?: CallOptions): Promise<AccessAnswer> {
     return this.change(name, grantRule('grant', parseGrant(grant)), options)
@@ -265,7 +264,7 @@ export class ClientAccess {
     return this.edit({ do: 'tls', mode }, options)
   }
 
-  /** The password is made once, so a repeated request adds the same one. */
+  /** Generates the password once, before sending, so that a retry adds the same password. */
   private async withPassword(
     action: 'add-user' | 'change-user',
     name: string,
@@ -288,7 +287,7 @@ export class ClientAccess {
   private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
     const editId = this.caller.session.ports.random.bytes(EDIT_ID_BYTES)
     return this.call<AccessAnswer>('access', { ...edit, editId }, options).catch((error) => {
-      // This is the answer of an earlier node to the rules 'limit', 'grant-in' and 'revoke-in'.
+      // Older nodes give this answer to the rules 'limit', 'grant-in' and 'revoke-in'.
       if (error.message !== 'a rule for the user is malformed') throw error
       const isInKeyspace = 'rules' in edit && edit.rules.some((rule) => 'keyspace' in rule)
       const needs = isInKeyspace

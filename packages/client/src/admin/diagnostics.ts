@@ -24,9 +24,9 @@ export interface ProfileOptions extends CallOptions {
 
 const PROFILE_MS = 30_000
 const POLL_EVERY_MS = 500
-/** A node that is profiled may be too busy to answer. This many reads in a row may fail. */
+/** A profiled node may be too busy to answer, so this many reads in a row may fail. */
 const READ_FAILURES_MAX = 10
-/** A node that does not get the last call drops the profile by itself. */
+/** Short, because a node that misses the 'end' request drops the profile by itself. */
 const END_TIMEOUT_MS = 1_000
 
 export async function callLogLevel(

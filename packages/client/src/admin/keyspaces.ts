@@ -30,7 +30,7 @@ export interface DropKeyspaceOptions extends CallOptions {
 
 /** Options of `keyspaces.undrop`. */
 export interface UndropKeyspaceOptions extends CallOptions {
-  /** Another name for the keyspace. Default: the one that it had. */
+  /** A new name for the keyspace. Default: its former name. */
   readonly as?: string | undefined
 }
 
@@ -97,7 +97,7 @@ export class ClientKeyspaces {
     return this.edit({ action: 'drop', name }, options)
   }
 
-  /** Restores a dropped keyspace; of several with this name, the one that was created last. */
+  /** Restores a dropped keyspace. If several have this name, it restores the newest. */
   undrop(name: string, options: UndropKeyspaceOptions = {}): Promise<KeyspaceAnswer> {
     return this.edit({ action: 'undrop', name }, options)
   }
@@ -110,7 +110,7 @@ export class ClientKeyspaces {
   private async edit(edit: KeyspaceEdit, options: CallOptions): Promise<KeyspaceAnswer> {
     if (typeof edit.name !== 'string') throw new TypeError("a keyspace's name must be a string")
     const answer = await this.call<KeyspaceAnswer>(edit, options)
-    // The client's next calls use the new settings. If this fails, it gets them with its next poll.
+    // Fetch the map so that later calls use the new settings. If this fails, the next poll will.
     const fetching = async () => this.caller.session.maps().fetchLatest(MAP_MS, options.signal)
     await fetching().catch(() => {})
     return answer

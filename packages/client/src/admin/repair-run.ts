@@ -61,10 +61,10 @@ export interface RepairRunOptions {
   readonly partitions: readonly number[] | undefined
   /** The numbers of all keyspaces; undefined if the cluster has only keyspace 0. */
   readonly keyspaces?: readonly number[] | undefined
-  /** How many partitions that is. */
+  /** How many partitions are to be repaired in all. */
   readonly wanted: number
   readonly full: boolean
-  /** The time limit of each question to a node. */
+  /** The time limit of each request to a node. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly onProgress: ((report: RepairReport) => void) | undefined
@@ -122,7 +122,7 @@ export class RepairRun {
     return summaryOf(this.nodes, wanted)
   }
 
-  /** Ends the repair, and tells the nodes at once, even if the caller no longer waits for them. */
+  /** Ends the repair, and tells the nodes to stop, even if the caller no longer waits. */
   private stop(error: unknown): void {
     if (this.failure !== undefined) return
     this.failure = { error }
@@ -157,8 +157,8 @@ export class RepairRun {
   }
 
   /**
-   * Starts the node's run. A node has one run at a time, so an earlier one has to end first,
-   * whichever client began it.
+   * Starts the node's run. A node has only one run at a time, so this first waits for any earlier
+   * run to end, whichever client began it.
    */
   private async start(node: NodeRun): Promise<RepairProgress> {
     const { partitions, keyspaces, wanted, full } = this.options
@@ -204,7 +204,7 @@ export class RepairRun {
     node.failures = unreportedFailures(node)
   }
 
-  /** Asks for the node's progress, with retries: it may be busy, or come back. */
+  /** Asks for the node's progress, with retries: the node may be busy or briefly unreachable. */
   private async poll(node: NodeRun): Promise<RepairProgress> {
     for (let attempt = 1; ; attempt += 1) {
       try {
@@ -258,7 +258,7 @@ export class RepairRun {
 
 /**
  * Carries out `CassioClient.repair`.
- * @param defaultMs The time limit of each question when the options name none.
+ * @param defaultMs The time limit of each request when the options name none.
  */
 export async function repairCluster(
   caller: Caller,

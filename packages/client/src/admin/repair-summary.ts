@@ -19,8 +19,8 @@ export interface RepairFailure {
 /** The result of a repair over all nodes. All replicas are equal when `verified` equals `total`. */
 export interface RepairSummary {
   /**
-   * How many partitions were asked for. It is higher when nodes disagreed on who leads some of
-   * them: these count twice.
+   * How many partitions were requested. A partition counts twice if nodes disagreed on who leads
+   * it.
    */
   readonly total: number
   /** How many of them are now equal on all their replicas. */
@@ -51,7 +51,7 @@ export interface RepairReport extends RepairSummary {
 /** One node's share of a repair, as far as it is known. */
 export interface RepairShare {
   readonly address: string
-  /** All zero until its run has begun. */
+  /** All zero until the node's run has begun. */
   progress: RepairProgress
   /** Whether no more reports are expected. */
   isOver: boolean
@@ -94,7 +94,7 @@ export function reportOf(shares: readonly RepairShare[], wanted: number): Repair
   }
 }
 
-/** The result when all shares are over. */
+/** The final result, once every node has finished or was lost. */
 export function summaryOf(shares: readonly RepairShare[], wanted: number): RepairSummary {
   const { done: _, waiting: __, examined: ___, failures, ...counts } = reportOf(shares, wanted)
   const led = shares.reduce((sum, { progress }) => sum + progress.total, 0)
@@ -105,7 +105,6 @@ export function summaryOf(shares: readonly RepairShare[], wanted: number): Repai
   return { ...counts, failures: [...failures, { node, reason, partitions: wanted - led }] }
 }
 
-/** @param hasBegun Whether the node had begun its run. */
 export function failureOf(
   share: RepairShare,
   error: CassioError,
@@ -119,10 +118,7 @@ export function failureOf(
   return { node, reason, partitions: progress.total - progress.done }
 }
 
-/**
- * A failure for the partitions that a run neither verified nor reported, because it was stopped
- * before.
- */
+/** Reports the partitions that a stopped run neither verified nor listed as failed. */
 export function unreportedFailures({
   address: node,
   progress,
@@ -151,7 +147,7 @@ export function parseProgress(result: unknown): RepairProgress {
   return progress
 }
 
-/** Several nodes may report the same failure. */
+/** Adds up failures with the same node and reason, which several nodes may report. */
 function merge(failures: readonly RepairFailure[]): RepairFailure[] {
   const merged = new Map<string, RepairFailure>()
   for (const { node, reason, partitions } of failures) {

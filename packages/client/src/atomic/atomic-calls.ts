@@ -37,8 +37,8 @@ const BACKOFF_MS_MAX = 128
 const NEVER_EXPIRES = Object.freeze({ ttlMs: Number.POSITIVE_INFINITY })
 
 /**
- * Atomic operations on single keys. A majority of the key's replicas decides on each, so no other
- * write comes between what an operation reads and what it writes.
+ * Atomic operations on single keys. A majority of the key's replicas decides on each operation, so
+ * no other write comes between its read and its write.
  */
 export class AtomicCalls {
   private readonly ignored = new UnknownOptionWarnings()
@@ -94,7 +94,7 @@ export class AtomicCalls {
     return increment(this, encodeKey(key), by, options, this.timeFor(options))
   }
 
-  /** @param isLasting A new key does not get the time to live of its keyspace. */
+  /** @param isLasting If true, a new key never expires, whatever its keyspace's default TTL. */
   async update<T>(
     key: Key,
     change: (value: T | undefined) => unknown,
@@ -104,7 +104,7 @@ export class AtomicCalls {
     this.ignored.note('update', options, OptionNames.call)
     const keyBytes = encodeKey(key)
     const decide: Decide = (found) => {
-      // `change` gets a copy, because other updates go on with the original.
+      // `change` gets a copy of the bytes, because other queued updates use the original.
       const value = found && decodeValue(found.kind, Buffer.from(found.bytes))
       const next = change(value as T | undefined)
       const stepTo = (made: unknown): Step => {
@@ -130,7 +130,7 @@ export class AtomicCalls {
   async outcome(operation: string, options: CallOptions): Promise<OperationOutcome> {
     this.ignored.note('outcome', options, OptionNames.call)
     const { key, token } = parseOperationName(operation)
-    // The name contains the key with its keyspace.
+    // The operation's key already includes its keyspace, so the root caller sends it.
     const params = { key, command: { do: 'outcome', token }, token: '' } as const
     return outcomeOf(await this.send(params, options, this.caller.root))
   }
@@ -148,7 +148,7 @@ export class AtomicCalls {
     return this.send({ key, command, token: '' }, options)
   }
 
-  /** @param params Its `token`, the operation's name, is set when it is first sent. */
+  /** @param params Its `token`, which identifies the operation, is set at the first send. */
   async send(
     params: SerialParams,
     { timeoutMs, signal, consistency }: CallOptions & { readonly consistency?: unknown },
@@ -179,7 +179,7 @@ export function storedForm(key: Buffer, value: unknown): Pick<GivenValue, 'bytes
   return { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
 }
 
-/** @returns 0 for SERIAL and for unknown levels, which atomic operations have always ignored. */
+/** The level's code; 0 for SERIAL and for unknown levels, which atomic operations ignore. */
 function codeOf(consistency: unknown): number {
   return ConsistencyLevel[String(consistency).toUpperCase() as ConsistencyLevel] ?? 0
 }

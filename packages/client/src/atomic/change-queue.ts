@@ -15,7 +15,6 @@ import type { ClientPorts } from '../options'
 import type { CallTracing } from '../tracing/call-tracing'
 import { type Decide, type Decision, PendingChange } from './pending-change'
 
-/** The calls that a queue needs. */
 export interface ChangeCalls {
   send(params: SerialParams, options: CallOptions): Promise<SerialAnswer>
   /** Pauses for a while, longer after more attempts. */
@@ -26,7 +25,7 @@ export interface ChangeCalls {
 
 type Found = Pick<SerialAnswer, 'found' | 'stamp'>
 
-/** A change whose function takes long. It continues without the others. */
+/** A change whose async function exceeds `FUNCTION_WAIT_MS`. It leaves the queue and runs alone. */
 interface Slow {
   readonly change: PendingChange
   readonly decision: Promise<Decision>
@@ -48,27 +47,24 @@ interface Round {
 /** At most this many changes are written together. */
 const BATCH_CHANGES_MAX = 1_024
 /**
- * How long the queue waits for one async function, and how long synchronous ones may block the
+ * How long the queue waits for one async function, and how long synchronous functions may block the
  * event loop.
  */
 const FUNCTION_WAIT_MS = 10
-/**
- * How long the functions of one round may take together. If the write fails, all of them are called
- * again.
- */
+/** How long one round's functions may take together. A failed write calls them all again. */
 const ROUND_MS = 100
-/** After this many lost attempts in a row a change fails. */
+/** A change fails after other clients have changed its key first this many times in a row. */
 const CONFLICTS_MAX = 64
 
 /**
- * The changes that one client makes to one key, where the new value depends on the current one. If
- * they were all sent at once, only one would succeed. Instead they run one after the other, each on
- * the result of the one before, and a single write stores the last result:
+ * Queues one client's read-modify-write changes of one key. If they were all sent concurrently,
+ * only one would succeed. Instead each change runs on the result of the previous change, and a
+ * single write stores the last result:
  *
  * 1. Read the key. Changes that arrive from now on wait for the next round. So every change in this
  *    round was requested before the value that it sees was read.
- * 2. Call the function of each change in turn. One that takes long leaves the queue, and the
- *    changes behind it move to the next round.
+ * 2. Call the function of each change in turn. A change whose function is slow leaves the queue,
+ *    and the changes behind it move to the next round.
  * 3. Write the last result, on condition that the key has not changed since step 1. If another
  *    client was first, the answer contains the new value: continue at 2.
  *
@@ -94,14 +90,14 @@ class ChangeQueue {
   }
 
   private async work(): Promise<void> {
-    // Changes made in the same turn run together.
+    // Changes made in the same turn of the event loop run together.
     await Promise.resolve()
     while (this.waiting.length > 0) await this.runBatch(this.waiting.splice(0, BATCH_CHANGES_MAX))
     this.isBusy = false
     this.onIdle()
   }
 
-  /** Answers every change. Never throws. */
+  /** Resolves or rejects every change. Never throws. */
   private async runBatch(changes: readonly PendingChange[]): Promise<void> {
     let found: Found | undefined
     let left = changes
@@ -111,8 +107,8 @@ class ChangeQueue {
       try {
         found ??= await this.read(left)
       } catch (error) {
-        // Reject the changes whose time is up; the others try again. A request gives up when no
-        // further attempt fits into its time.
+        // Reject the changes with too little time left for an attempt, and retry the others. If all
+        // have time left, the read did not fail for lack of time, so reject all.
         const late = left.filter(({ time }) => time.ms <= ATTEMPT_MIN_MS)
         for (const change of late.length > 0 ? late : left) change.reject(error)
         continue
@@ -120,8 +116,8 @@ class ChangeQueue {
       const { asked, next, slow } = await this.decideAll(left, found.found)
       left = asked.map(({ change }) => change)
       if (left.some(({ isOver }) => isOver)) {
-        // A caller was told that nothing has changed, so the results that build on its change do
-        // not count.
+        // A change timed out or was aborted meanwhile, and its caller was told that nothing
+        // changed. Later results may build on that change, so decide again.
         if (slow !== undefined) void this.runAlone(slow.change, undefined, slow.decision)
         continue
       }
@@ -159,8 +155,8 @@ class ChangeQueue {
   }
 
   /**
-   * Calls the functions of the changes. Those for which no time is left return to the front of the
-   * queue.
+   * Calls each change's function in order. When the round runs out of time, the remaining changes
+   * return to the front of the queue.
    */
   private async decideAll(
     changes: readonly PendingChange[],
@@ -214,16 +210,15 @@ class ChangeQueue {
   }
 
   /**
-   * Rejects or repeats the changes that were part of a failed write.
-   * @returns the others, which may try again since they had nothing to write.
+   * Rejects the changes that contributed to a failed write, or retries each alone.
+   * @returns the changes that had nothing to write, which may try again.
    */
   private async afterFailure(
     asked: readonly Decided[],
     error: CassioError,
   ): Promise<PendingChange[]> {
     const writers = asked.filter(isWriter)
-    // A single change may be the cause, for example by a value that is too large. So each is tried
-    // alone.
+    // One change may be the cause, such as by too large a value, so retry each change alone.
     const mayBeCausedByOne = writers.length > 1 && error.applied === 'none'
     for (const { change } of writers) {
       if (mayBeCausedByOne && change.time.ms > 0) await this.runAlone(change)
@@ -233,9 +228,9 @@ class ChangeQueue {
   }
 
   /**
-   * Carries out a change without the others.
-   * @param found The value that `decision` is based on. Without it the function is called again,
-   *   since it saw a value that was never written.
+   * Carries out one change outside the queue.
+   * @param found The value that `decision` is based on. If undefined, the function is called again,
+   * since it may have seen a value that was never written.
    */
   private async runAlone(
     change: PendingChange,
@@ -268,7 +263,7 @@ class ChangeQueue {
     }
   }
 
-  /** @returns what the other client has written, if it is probably still current. */
+  /** Returns the other client's value, or, every second time, backs off and returns undefined. */
   private async afterConflict(attempt: number, answer: SerialAnswer): Promise<Found | undefined> {
     if (attempt % 2 === 0) return answer
     await this.calls.backOff(attempt)
@@ -277,7 +272,7 @@ class ChangeQueue {
 
   private setParams(value: GivenValue, { found, stamp }: Found): SerialParams {
     const when = found === undefined ? { isThere: false } : { stamp: stamp! }
-    // A value without an expiry would get the time to live of its keyspace.
+    // Without `keepsExpiry`, a value that never expires would get its keyspace's default TTL.
     const keeps = found !== undefined && this.calls.isInKeyspace && { keepsExpiry: true }
     return { key: this.key, command: { do: 'set', value, when, ...keeps }, token: '' }
   }
@@ -300,10 +295,7 @@ function noteConflict(change: PendingChange): void {
   change.reject(new CassioError('CASSIO_OVERLOADED', message, { advice }))
 }
 
-/**
- * Changes of values that depend on the current value. Changes of the same key run one after the
- * other, in a queue.
- */
+/** Runs read-modify-write changes, with one `ChangeQueue` for each key that has any. */
 export class ChangeQueues {
   /** By the key's bytes as latin1. */
   private readonly queues = new KeyMap<ChangeQueue>()
@@ -311,7 +303,7 @@ export class ChangeQueues {
   private size = 0
   private readonly aborts = new AbortListeners<PendingChange>((change) => change.abort())
 
-  /** @param sizeMax The limit for such changes; more are refused. */
+  /** @param sizeMax How many changes may be unanswered; more are refused. */
   constructor(
     private readonly calls: ChangeCalls,
     private readonly ports: () => Pick<ClientPorts, 'clock' | 'timers'>,
@@ -319,11 +311,10 @@ export class ChangeQueues {
   ) {}
 
   /**
-   * @param decide Computes the new value. It may be called several times, each time with a value of
-   *   its own.
+   * @param decide Computes the new value from the current one. It may be called several times.
    * @returns the result of the last call of `decide`.
    * @throws what the last call of `decide` threw; CassioError, with CASSIO_OVERLOADED when other
-   *   clients changed the key first each time.
+   * clients changed the key first each time.
    */
   async run<Result>(key: Buffer, decide: Decide, time: CallDeadline): Promise<Result> {
     if (this.size >= this.sizeMax) {

@@ -40,21 +40,20 @@ export function conditionOf(options: WriteOptions & DeleteOptions): SerialCondit
   }
 }
 
-/** The receipt of a write with a condition. */
 export function conditionalReceipt({ applied, stamp, found }: SerialAnswer): WriteReceipt {
   const text = publicStamp(stamp)
   const current = applied || found === undefined ? {} : { current: currentOf(found, text) }
   return { stamp: text, acknowledged: 0, required: 0, superseded: false, applied, ...current }
 }
 
-/** The receipt of a write must not fail because the value that it has found is too large. */
+/** Leaves out a collection that is too large to return, so that the receipt does not fail. */
 function currentOf(found: GivenValue, stamp: string): Entry {
   const { kind, bytes, expiryMs } = found
   if (omittedIn(kind, bytes) === undefined) return entryOf(found, stamp, false)
   return { value: undefined, stamp, ...(expiryMs > 0 && { expiresAtMs: expiryMs }) }
 }
 
-/** @throws CassioError CASSIO_VALUE_TOO_LARGE for an omitted collection. */
+/** @throws CassioError CASSIO_VALUE_TOO_LARGE for a collection that was too large to send. */
 export function entryOf(found: GivenValue, stamp: string, isStored: boolean): Entry {
   const { kind, bytes, expiryMs } = found
   checkNotOmitted(kind, bytes)

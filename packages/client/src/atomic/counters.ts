@@ -18,8 +18,8 @@ import type { Step } from './pending-change'
 /** Options of `increment`. */
 export interface IncrementOptions extends CallOptions {
   /**
-   * The level of this key's plain reads and writes, if it is not the client's. The addition is
-   * atomic at any level; at LOCAL_QUORUM it also counts in the order of those.
+   * The level of this key's plain reads and writes, if not the client's. The addition is atomic at
+   * any level; at LOCAL_QUORUM it is also ordered with those reads and writes.
    */
   readonly consistency?: ConsistencyLevel | undefined
   /** Add only if the sum is at least this whole number; otherwise nothing is changed. */
@@ -28,7 +28,7 @@ export interface IncrementOptions extends CallOptions {
   readonly max?: number | undefined
   /**
    * Milliseconds until the number expires, 1 to 2^47. They count from the increment that creates
-   * it; later ones keep its expiry. A number without an expiry gets this one.
+   * it; later increments keep its expiry. A number without an expiry gets this one.
    */
   readonly ttlMs?: number | undefined
   /**
@@ -52,7 +52,6 @@ export const INCREMENT_NAMES: ReadonlySet<string> = new Set<keyof IncrementOptio
 
 type Count = Extract<SerialCommand, { readonly do: 'count' }>
 
-/** The calls that counters need. */
 export interface CounterCalls {
   run(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   outcome(operation: string, options: CallOptions): Promise<OperationOutcome>
@@ -82,8 +81,7 @@ export async function increment(
     const request = { ...time.request(), consistency: options.consistency }
     return numberOf(await calls.run(key, command, request))
   } catch (error) {
-    // The command reached a node of an earlier release that was not connected when `knowsCount` was
-    // checked.
+    // Fall back if 'count' reached an older node, which connected after `knowsCount` was checked.
     if (command.do !== 'count' || !isUnknownToNode(error)) throw error
     const { applied, operation } = error
     // A newer node may have carried out an earlier attempt.
@@ -125,7 +123,7 @@ function commandOf(by: number, options: IncrementOptions, isInKeyspace: boolean)
   const given = Object.entries({ min, max, ttlMs, expiryMs }).filter(
     ([, value]) => value !== undefined,
   )
-  // All nodes know the command without terms.
+  // Without bounds or expiry, send 'increment', which nodes of every release know.
   if (given.length === 0) return { do: 'increment', ...base }
   return { do: 'count', ...base, ...(Object.fromEntries(given) as Partial<CounterTerms>) }
 }

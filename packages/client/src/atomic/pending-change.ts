@@ -28,8 +28,8 @@ export type Decide = (found: GivenValue | undefined) => Step | Promise<Step>
 export type Decision = Step | { readonly error: unknown }
 
 /**
- * Requests have the same deadline, and their errors say more about the cause. The change's own
- * timer therefore fires this much later.
+ * A change's timer fires this long after its deadline. Its requests have the same deadline, and
+ * should fail first because their errors say more about the cause.
  */
 const GRACE_MS = 20
 
@@ -71,8 +71,8 @@ export class PendingChange {
   }
 
   /**
-   * Waits for a decision. Unless the caller has set a time limit, the time that its function takes
-   * does not count.
+   * Waits for the result of the change's function. The deadline is extended by the wait, unless the
+   * caller has set a time limit.
    */
   async awaitDecision(decision: Decision | Promise<Decision>): Promise<Decision> {
     if (!(decision instanceof Promise) || this.time.isGiven || this.isOver) return decision

@@ -65,7 +65,7 @@ export class CollectionCalls<Item> {
     throw new CassioError('CASSIO_FAILED', message, { applied: 'unknown' })
   }
 
-  /** Like `change`, for a command that returns a count and is not sent without arguments. */
+  /** Like `change`, for a command that returns a count. With no `args` it sends nothing. */
   async count(name: CollectionChange, args: Buffer[], options?: CallOptions): Promise<number> {
     return args.length === 0 ? 0 : Number(String(await this.change(name, args, options)))
   }
@@ -99,7 +99,7 @@ export class CollectionCalls<Item> {
   }
 }
 
-/** Returns a copy, because a call may be sent again later. @throws TypeError. */
+/** Returns a copy, because a retry may send the bytes later. @throws TypeError. */
 export function bytesOf(item: unknown): Buffer {
   if (typeof item === 'string') return encodeText(item, 'value')
   if (item instanceof Uint8Array) return Buffer.from(item)
@@ -126,7 +126,7 @@ export function integerBytes(name: string, number: number): Buffer {
   throw new RangeError(`${name} must be a whole number, not ${String(number)}`)
 }
 
-/** An earlier attempt may have reached a newer node, so `applied` is kept. */
+/** Keeps the `applied` of `cause`, because an earlier attempt may have reached a newer node. */
 function unsupported(cause: CassioError): CassioError {
   const message = `a node has an older version, which has no ${FEATURE}: upgrade it`
   const { operation } = cause

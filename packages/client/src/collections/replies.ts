@@ -1,6 +1,6 @@
 import { protocolError } from '../dispatch/answers'
 
-/** A reply of a Redis command. Statuses and integers are bytes too, so no digit is lost. */
+/** A Redis reply. Statuses and integers are kept as bytes too, so that no digit is lost. */
 export type Reply = Buffer | undefined | readonly Reply[]
 
 /** Parses a whole reply in RESP 2. @throws CassioError CASSIO_PROTOCOL. */
@@ -27,7 +27,7 @@ export function parseReply(bytes: Buffer): Reply {
   return reply
 }
 
-/** An integer or a score. */
+/** Parses an integer or a score. */
 export function numberOf(reply: Reply): number {
   return Number(String(reply).replace('inf', 'Infinity'))
 }

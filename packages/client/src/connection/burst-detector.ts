@@ -1,8 +1,6 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
-/**
- * A burst begins when this many calls are in flight, after there were no more than `CALM_CALLS`.
- */
+/** A burst begins when the calls in flight rise from at most `CALM_CALLS` to this number. */
 const BURST_CALLS = 128
 const CALM_CALLS = 32
 /**
@@ -13,7 +11,7 @@ const BURST_MS = 100
 
 /**
  * Distinguishes a burst of calls from an overload. A burst, such as one `setMany`, ends by itself,
- * so its calls wait for a slow cluster until their time is up.
+ * so its calls may wait for a slow cluster until their deadline.
  */
 export class BurstDetector {
   private isCalm = true
@@ -21,7 +19,7 @@ export class BurstDetector {
 
   constructor(private readonly timers: Timers) {}
 
-  /** Call it for each new call. @returns whether the call belongs to a burst. */
+  /** Returns whether a new call belongs to a burst. Must be invoked for every new call. */
   includes(inFlight: number): boolean {
     if (inFlight <= CALM_CALLS) this.isCalm = true
     if (inFlight < BURST_CALLS) return false

@@ -27,12 +27,12 @@ export interface KeyLocation {
   readonly home?: readonly string[]
 }
 
-/** How many replicas a keyspace has, and where. The map says it for keyspace 0. */
+/** How many replicas a keyspace has, and where. The default keyspace's are in the map itself. */
 export type Replication = Pick<Keyspace, 'replicationFactor' | 'scheme'>
 
 interface Table {
   readonly slots: PlacementTable
-  /** In the order in which the table numbers them. */
+  /** Indexed by the member numbers that `slots` uses. */
   readonly members: readonly (ClusterMember | undefined)[]
 }
 
@@ -40,14 +40,14 @@ interface Table {
 export class ClusterView {
   /** The names of the members' datacenters, sorted. */
   readonly datacenters: readonly string[]
-  /** Whether the cluster has schemes. Without them all members form one datacenter. */
+  /** Whether replicas are given per datacenter (a scheme). If not, all members count as one. */
   readonly hasDatacenters: boolean
-  /** By datacenter. Without schemes there is one, under the empty name. */
+  /** The placement table of each datacenter. Without a scheme there is one, with the key ''. */
   private readonly tables = new Map<string, Table>()
 
   private constructor(
     readonly map: ClusterMap,
-    /** The datacenter of the node that has sent the map; empty if it has not said. */
+    /** The datacenter of the node that sent the map; empty if the node did not name it. */
     readonly nodeDatacenter = '',
     private readonly formerDatacenters: readonly string[] = [],
   ) {
@@ -105,18 +105,18 @@ export class ClusterView {
     throw new CassioError('CASSIO_CONFIG', message, { advice: 'Name one of these.' })
   }
 
-  /** The position of a hash in each keyspace's block of partitions. */
+  /** The partition of a hash, counted from the first partition of its keyspace. */
   positionOf(hash: number): number {
     return partitionOf(hash, this.map.partitionBits)
   }
 
-  /** How many replicas a keyspace has in a datacenter; in all, if the cluster has no schemes. */
+  /** A keyspace's replication factor in a datacenter; its total factor if it has no scheme. */
   factorIn(datacenter: string, { scheme, replicationFactor }: Replication = this.map): number {
     if (scheme === undefined) return replicationFactor
     return scheme.find((each) => each.datacenter === datacenter)?.factor ?? 0
   }
 
-  /** The members in the first `factor` slots of a position. */
+  /** The first `factor` replicas in a datacenter of the partition at `position`. */
   replicasOf(position: number, datacenter: string, factor: number): ClusterMember[] {
     const table = this.tables.get(datacenter)
     const replicas: ClusterMember[] = []
@@ -127,7 +127,7 @@ export class ClusterView {
     return replicas
   }
 
-  /** @param key With its keyspace. */
+  /** @param key Includes its keyspace prefix. */
   locate(key: Buffer, hash = keyHash(key, 0, key.length), keyspace?: Keyspace): KeyLocation {
     const { partitionBits } = this.map
     const partition = partitionOfKey(key, partitionBits)

@@ -43,12 +43,12 @@ export interface PoolOwner
   onCredentials(): void
 }
 
-/** Says where the client is in a cluster with datacenters, and which other nodes it needs. */
+/** Tells the pool which datacenter the client uses, and to which nodes it should connect. */
 export interface Locality {
   /** The datacenter that gets the client's requests. */
   readonly current: string
   wants(node: PoolNode): boolean
-  /** Makes the members of all datacenters wanted for a while. */
+  /** Makes `wants` true for the members of all datacenters, for a while. */
   reachOut(): void
   /** Called every second. */
   tick(nowMs: number): void
@@ -57,19 +57,19 @@ export interface Locality {
 /**
  * Keeps one connection to each member of the cluster, and reconnects to members that were lost.
  *
- * It dials the contact points, then the members that the cluster map names. If two addresses lead
- * to the same node, the first connection stays. A contact point that is not a member's address is
- * dialled again only while some member cannot be reached, since it may then be the only way into
- * the cluster. In a cluster with datacenters it keeps only the members that `locality` wants.
+ * The pool dials the contact points, then the members that the cluster map names. If two addresses
+ * lead to the same node, the first connection stays. A contact point that is not a member's address
+ * is dialled again only while some member cannot be reached, since it may then be the only way into
+ * the cluster. In a cluster with datacenters the pool keeps only the members that `locality` wants.
  *
  * A login lasts as long as its connection. So for new credentials the pool dials each node a second
- * time. When that connection is ready it gets the new requests, and the old one closes after its
- * last answer.
+ * time. When this successor connection is ready it gets the new requests, and the old connection
+ * closes after its last answer.
  */
 export class ConnectionPool implements ConnectionOwner {
   /** The connected nodes. */
   ready: readonly PoolNode[] = []
-  /** Those of them that are in the current datacenter; all, if there is no `locality`. */
+  /** The connected nodes in the current datacenter; all connected nodes without a `locality`. */
   near: readonly PoolNode[] = []
   locality: Locality | undefined
   /** Gets the events for `client.on`. */
@@ -78,13 +78,13 @@ export class ConnectionPool implements ConnectionOwner {
   private readonly nodes = new Map<string, PoolNode>()
   private readonly nodeOf = new Map<NodeConnection, PoolNode>()
   private members: readonly ClusterMember[] = []
-  /** The cluster of the map in use; empty before there is one. */
+  /** The cluster id of the map in use; empty before the first map. */
   private clusterId = ''
   private epoch = 0
   private pingTimer: Timer | undefined
   private isOpen = false
   private readonly wake: WakeDetector
-  /** False if no connection awaits a reading. */
+  /** Set when this process has slept; cleared once every node has reported its clock again. */
   private isWaking = false
   private readonly duplicate = closedError('another address leads to the same node')
   private readonly unneeded = closedError('the node is in another datacenter')
@@ -113,8 +113,8 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   /**
-   * Whether nodes are connected, but none is known to belong to the map's cluster. They had no
-   * cluster when they answered, and may have founded a new one since.
+   * Whether nodes are connected, but none is known to belong to the map's cluster. Such nodes had
+   * no cluster at their handshake, and may have founded a new cluster since.
    */
   get hasOnlyStrangers(): boolean {
     const isKnown = ({ connection }: PoolNode) => connection?.clusterId === this.clusterId
@@ -172,7 +172,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.dialWanted()
   }
 
-  /** Finds the near nodes anew. Call it when the current datacenter has changed. */
+  /** Recomputes `near`. Call it when the current datacenter has changed. */
   regroup(): void {
     const { locality, ready, members } = this
     this.near = ready
@@ -183,10 +183,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.near = ready.filter(({ datacenter }) => datacenter === locality.current)
   }
 
-  /**
-   * The node that serves as this member: the one connected to it by any address, or else the one at
-   * the address in the map.
-   */
+  /** The node that is connected to this member by any address, or else the one at its address. */
   nodeOfMember(member: ClusterMember): PoolNode | undefined {
     return (
       this.ready.find((node) => node.connection?.nodeId === member.id) ??
@@ -200,16 +197,13 @@ export class ConnectionPool implements ConnectionOwner {
     return member === undefined ? node : this.nodeOfMember(member)
   }
 
-  /**
-   * The node that is connected to the same member by another address, if `node` itself is not
-   * connected.
-   */
+  /** Returns `node`, or, if it is not connected, a node that reaches the same member. */
   reachedAs(node: PoolNode): PoolNode {
     if (node.isReady || node.memberId === undefined) return node
     return this.ready.find((each) => each.connection?.nodeId === node.memberId) ?? node
   }
 
-  /** The connections to all other nodes, or near nodes, that are ready and take writes. */
+  /** The ready, writable connections to nodes other than `node`; only `near` ones if `isLocal`. */
   connectionsBeside(node: PoolNode, isLocal: boolean): NodeConnection[] {
     const nodes = isLocal ? this.near : this.ready
     const others = nodes.filter((each) => each !== node && each.isReady && !each.isReadOnly)
@@ -311,7 +305,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
   }
 
-  /** A time that no stamp given so far exceeds, as far as is known. */
+  /** An upper bound of the time in any stamp that the nodes have assigned so far. */
   stampFloor(nowMs: number): number {
     const readings = [...this.nodes.values()].map(({ hybrid }) => hybrid)
     return stampFloor(
@@ -321,9 +315,9 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   /**
-   * Whether a change must wait before it is sent to a node, because this process has slept. It
-   * waits for new readings of that node and of all that answer, so `stampFloor` has the same
-   * knowledge as on new connections.
+   * Whether a write to `target` must wait because this process has slept. A sleep outdates the
+   * readings of the nodes' clocks that `stampFloor` uses, so the write waits until `target` and all
+   * responsive nodes have reported their clocks again.
    */
   awaitsReadings(target: PoolNode, nowMs: number): boolean {
     this.noticeSleep(nowMs)
@@ -399,7 +393,7 @@ export class ConnectionPool implements ConnectionOwner {
     node.connection = undefined
     node.successor?.close(this.duplicate)
     if (error === this.unneeded) {
-      // Its clock's reading would grow less and less exact.
+      // Drop the reading of the node's clock: without a connection it gets ever less exact.
       node.hybrid = undefined
       this.removeReady(node)
       this.owner.onNodeLost(error, lost, false)
@@ -414,7 +408,7 @@ export class ConnectionPool implements ConnectionOwner {
     const isIncurable = refusesConnection(error.code) || error.code === 'CASSIO_PROTOCOL'
     node.isRefusing = isLoggedOut || (connection.nodeId === '' && isIncurable)
     const wasReady = this.ready.includes(node)
-    // Calls fail with this cause instead of waiting, while the node is dialled again.
+    // The user has too many connections: calls fail instead of waiting for the next dial.
     if (error.userLimit === 'connections') node.isRefusing = true
     if (wasReady) this.removeReady(node)
     if (isLoggedOut && this.source?.isOutdated(connection.security)) this.forgetRefusal(node)
@@ -430,7 +424,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.regroup()
   }
 
-  /** Lets a connection with newer credentials take the place of the node's present one. */
+  /** Replaces the node's connection by one that has logged in with newer credentials. */
   private succeed(node: PoolNode, successor: NodeConnection): void {
     const { connection } = node
     if (!node.isReady || connection!.nodeId !== successor.nodeId) {
@@ -466,7 +460,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.owner.onCredentials()
   }
 
-  /** The node has refused other credentials than the present ones, so it is dialled at once. */
+  /** Clears the node's failures and backoff, so that `dialWanted` can dial it immediately. */
   private forgetRefusal(node: PoolNode): void {
     node.isRefusing = false
     node.lastError = undefined
@@ -491,7 +485,7 @@ export class ConnectionPool implements ConnectionOwner {
     return { address, nodeId, connected: this.ready.length }
   }
 
-  /** Dials addresses that have not failed yet at once, and the others after a pause. */
+  /** Dials the wanted nodes: immediately, or after a backoff if their last connection failed. */
   dialWanted(): void {
     if (!this.isOpen) return
     for (const node of this.nodes.values()) {
@@ -533,7 +527,7 @@ export class ConnectionPool implements ConnectionOwner {
     locality.tick(nowMs)
     for (const node of this.nodes.values()) {
       if (locality.wants(node) || (node.memberId === undefined && this.isWanted(node))) continue
-      // An old failure says nothing about the node when it is needed again.
+      // Forget failures, which will be out of date when the node is needed again.
       this.forgetRefusal(node)
       if (node.isReady && this.near.length > 0) node.connection!.leave(this.unneeded)
     }
@@ -547,7 +541,7 @@ export class ConnectionPool implements ConnectionOwner {
 
   /**
    * Whether the connected node has left the cluster. A node with a newer map than ours may have
-   * joined since, and does not count.
+   * just joined, so it never counts as having left.
    */
   private hasLeft({ clusterId, nodeId, epoch }: NodeConnection): boolean {
     if (clusterId === '' || clusterId !== this.clusterId || epoch > this.epoch) return false

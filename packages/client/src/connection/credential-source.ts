@@ -9,53 +9,53 @@ import {
 } from './security'
 
 export interface CredentialOwner {
-  /** The functions have answered, failed or taken too long. @param isNew `current` has changed. */
+  /** The credential functions have returned, failed or timed out. `isNew`: `current` changed. */
   onAsked(isNew: boolean): void
   onFailure(error: CassioError): void
 }
 
-/** Values that the functions have returned together. */
+/** One set of results of the credential functions. */
 export interface Credentials {
   readonly security: Security
-  /** Equal for equal values. */
+  /** The values as JSON, to detect whether they have changed. */
   readonly text: string
   /** When the token or the certificate expires; Infinity if that is not known. */
   readonly endMs: number
 }
 
-/** A function that takes longer counts as failed, and is called again. A late result is used. */
+/** A credential function fails after this time, and is called again. A late result is used. */
 export const ANSWER_MS_MAX = 10_000
-/** New credentials are asked for when this share of the remaining time has passed. */
+/** Credentials are renewed when this share of their remaining lifetime has passed. */
 const RENEW_SHARE = 2 / 3
 /** `tick` is called at this interval, so a renewal may begin this much later than planned. */
 const TICK_MS = 1_000
-/** After a failure the functions are called again this soon, if the credentials end at all. */
+/** After a failed renewal of expiring credentials, the next try comes within this time. */
 const RETRY_MS = 30_000
-/** The pauses between calls while nodes refuse the login: if all of them do, and if only some. */
+/** Backoff while nodes refuse the login: up to `loggedOut` if all refuse, `max` if only some. */
 const PAUSE_MS = { min: 250, loggedOut: 5_000, max: 60_000 }
 
 /**
- * Calls the program's functions for `token`, `password` and `tls`, and decides which credentials
- * new connections use. The functions are called
+ * Calls the application's functions for `token`, `password` and `tls`, and decides which
+ * credentials new connections use. The functions are called
  *
  * - before the first connection;
  * - after two thirds of the time that the token or certificate has left, by the nodes' clocks. If
  *   they return the same values, the rule applies again, so the calls get more frequent;
- * - at once when a login ends, and with growing pauses while nodes refuse it.
+ * - immediately when a login ends, and with growing pauses while nodes refuse the login.
  *
- * New values are on trial until a node accepts them. If a node refuses them first, as it does a
- * file that was read half written, the client stays with those that still work.
+ * New credentials are on trial until a node accepts them. If a node refuses them first, for example
+ * because their file was read half written, the client returns to the credentials that still work.
  *
- * Rejected: to call the functions for each connection, or at a fixed interval. A function may issue
+ * Rejected: calling the functions for each connection, or at a fixed interval. A function may issue
  * a new token each time.
  */
 export class CredentialSource {
   private credentials: Credentials | undefined
   /** The latest credentials that a node has accepted. */
   private accepted: Credentials | undefined
-  /** 'asking', then 'trying': a login has just ended, and a new one may be moments away. */
+  /** While there is no login: 'asking' the functions, then 'trying' their result on a node. */
   private phase: 'asking' | 'trying' | 'settled' = 'asking'
-  /** Why the last call has brought nothing new. */
+  /** Why the last call of the functions brought no new credentials. */
   private failure: CassioError | undefined
   /** Why the last login has ended. */
   private logout: CassioError | undefined
@@ -72,7 +72,7 @@ export class CredentialSource {
     private readonly owner: CredentialOwner,
   ) {}
 
-  /** The credentials for a new connection; undefined while there is no point in dialling. */
+  /** The credentials for a new connection; undefined while usable ones are still awaited. */
   get current(): Security | undefined {
     return this.phase === 'asking' ? undefined : this.credentials?.security
   }
@@ -91,7 +91,7 @@ export class CredentialSource {
     return this.credentials !== undefined
   }
 
-  /** The error for a call that cannot wait any longer for the functions, if it has to. */
+  /** The error for a call that times out while credentials are awaited; otherwise undefined. */
   get lateError(): CassioError | undefined {
     if (this.phase !== 'asking') return undefined
     const late = failureOf(this.options, 'no result yet')
@@ -102,7 +102,7 @@ export class CredentialSource {
     return security !== this.credentials?.security
   }
 
-  /** Adds to a node's refusal why there are no better credentials. */
+  /** Appends the failure of the credential functions, if any, to a node's refusal. */
   explain(refusal: CassioError): CassioError {
     return this.failure === undefined ? refusal : joined(refusal, this.failure)
   }
@@ -141,7 +141,7 @@ export class CredentialSource {
 
   /**
    * A node has refused the current credentials.
-   * @param wasReady Whether it had accepted them before, on this connection.
+   * @param wasReady Whether the node had accepted them before, on this connection.
    * @param isConnected Whether any connection is still logged in.
    */
   onRefused(refusal: CassioError, wasReady: boolean, isConnected: boolean): void {
@@ -161,7 +161,7 @@ export class CredentialSource {
     } else this.askAfterPause(isConnected)
   }
 
-  /** The last attempt with the current credentials has failed, but not because of them. */
+  /** The last dial with the current credentials has failed, but not because of them. */
   onUnreachable(): void {
     if (this.phase === 'trying') this.phase = 'settled'
   }
@@ -268,7 +268,7 @@ function tokenEndMs(text = ''): number {
   try {
     return endOfToken(readToken(text))
   } catch {
-    // It may be a password, or a token of a later release. The nodes judge it.
+    // The text may be a password, or a token of a later release. The nodes will check it.
     return Number.POSITIVE_INFINITY
   }
 }

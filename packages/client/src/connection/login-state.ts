@@ -4,13 +4,13 @@ import type { NodeConnection } from './node-connection'
 import type { PoolNode } from './pool-node'
 import { isNodeUntrusted } from './security'
 
-/** The pool, as far as the state of the login follows from it. */
+/** The part of `ConnectionPool` that `LoginState` reads. */
 export interface LoginPool {
   nodes(): Iterable<PoolNode>
   isConnected(): boolean
 }
 
-/** Says whether the nodes refuse the client, why, and whether that may pass. */
+/** Tracks whether the nodes refuse the client's login, why, and whether that is temporary. */
 export class LoginState {
   private hasLoggedIn = false
   private isEndReported = false
@@ -22,10 +22,7 @@ export class LoginState {
     private readonly hasSecret: boolean,
   ) {}
 
-  /**
-   * The first node's error, if every node has refused the client in a way that a retry cannot
-   * change.
-   */
+  /** The first node's error, if every node has refused the client and a retry cannot help. */
   get incurable(): CassioError | undefined {
     if (this.isRenewing) return undefined
     if (this.source?.firstFailure !== undefined) return this.source.firstFailure
@@ -38,8 +35,8 @@ export class LoginState {
   }
 
   /**
-   * Why the client is not logged in, if no node is connected and one has refused it. Unlike
-   * `incurable` it is also set while other nodes are down.
+   * Why the client is logged out, if no node is connected and some node has refused the login.
+   * Unlike `incurable`, this is also set while other nodes are down.
    */
   get error(): CassioError | undefined {
     if (this.pool.isConnected() || this.isRenewing) return undefined
@@ -49,7 +46,7 @@ export class LoginState {
     return refusal && (this.source?.explain(refusal.lastError!) ?? refusal.lastError)
   }
 
-  /** Like `error`, but also while new credentials are awaited: for waits that have ended. */
+  /** Like `error`, but also set while new credentials are awaited. For calls that time out. */
   get lateError(): CassioError | undefined {
     return this.pool.isConnected() ? undefined : (this.error ?? this.source?.lateError)
   }
@@ -77,7 +74,7 @@ export class LoginState {
     )
   }
 
-  /** Whether new credentials have replaced those of this connection, or are about to. */
+  /** Whether new credentials have replaced this connection's credentials, or are about to. */
   isRenewed(connection: NodeConnection | undefined): boolean {
     if (this.source === undefined || this.error !== undefined) return false
     return (
@@ -85,7 +82,7 @@ export class LoginState {
     )
   }
 
-  /** The error for a watch or the like that finds no node. */
+  /** The error for a long-running call, such as a watch, that finds no node. */
   noNodeError(): CassioError {
     const { incurable } = this
     if (incurable?.code === 'CASSIO_TLS_REQUIRED') return incurable

@@ -16,21 +16,18 @@ import { ClusterView } from './cluster-view'
 const REFRESH_TIMEOUT_MS = 5_000
 /** A client that is in use polls for a newer map this often. */
 const POLL_EVERY_MS = 10_000
-/**
- * The first round of `pauseLength`, which gives pauses of some 100 ms while the cluster has no map
- * yet.
- */
+/** Backoff starts at this round, for pauses of about 100 ms while the cluster has no map. */
 const FIRST_ROUND = 4
 
 /**
- * Fetches the cluster map: first for `connect`, then whenever a node knows a newer one or is lost,
- * and every 10 seconds while calls are made. With an old map no request fails; some take a hop
- * more.
+ * Fetches the cluster map: first for `connect`, then whenever a node knows a newer map or is lost,
+ * and every 10 seconds while calls are made. An outdated map makes no request fail; it only costs
+ * some requests an extra hop.
  */
 export class MapRefresher {
   /**
-   * The rounds of `askLatest` that have begun, and the last one that has succeeded. A round finds
-   * every change of the map that was complete when it began, if the voters can be reached.
+   * How many fetches `askLatest` has begun, and the number of the last successful one. Such a fetch
+   * finds every map change that was complete when it began, if the voters can be reached.
    */
   latestBegun = 0
   latestDone = 0
@@ -43,7 +40,7 @@ export class MapRefresher {
   constructor(
     private readonly dispatcher: Dispatcher,
     private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random'>,
-    /** The client's datacenter and those of `failover`, if it has any. */
+    /** The client's `datacenter` and `failover` datacenters, if it has any. */
     private readonly datacenters: readonly string[] = [],
   ) {}
 
@@ -66,7 +63,7 @@ export class MapRefresher {
         if (error.code === 'CASSIO_TIMEOUT' && transient !== undefined) {
           throw notFormed(transient, timeoutMs)
         }
-        // The dispatcher has already tried all nodes that are silent.
+        // Do not retry after silence: the dispatcher has already tried the other nodes.
         const isForming = mayPass(error.code) && !isOfKind(error.code, 'silent')
         if (!isForming || error.userLimit !== undefined) throw error
         transient = error
@@ -85,16 +82,16 @@ export class MapRefresher {
     this.retry?.cancel()
     const done = (): void => {
       this.isRefreshing = false
-      // Requests go on with an old map, and the next CASSIO_STALE_MAP triggers a refresh. Without a
-      // map they wait, and nothing else would trigger one.
+      // With an old map, requests continue, and the next CASSIO_STALE_MAP triggers a refresh. With
+      // no map they wait, and nothing else would trigger a refresh.
       if (this.knownView === undefined) this.refreshLater()
     }
     this.fetch(REFRESH_TIMEOUT_MS, undefined).then(done, done)
   }
 
-  /** Begins a round, unless one is under way. Calls that wait for the map go on if it succeeds. */
+  /** Starts `fetchLatest`, unless it is running. Its success resumes calls that await the map. */
   askLatest(): void {
-    // Also after `close`, because the client lets its calls in flight end.
+    // This runs even after `close`, because the client lets its calls in flight finish.
     if (this.isAskingLatest) return
     this.isAskingLatest = true
     this.latestBegun += 1
@@ -118,7 +115,7 @@ export class MapRefresher {
     this.pollTimer?.cancel()
   }
 
-  /** The map in use, unless it may be that of a cluster which is gone. */
+  /** The map in use, unless it may belong to a cluster that no longer exists. */
   private get knownView(): ClusterView | undefined {
     return this.dispatcher.pool.hasOnlyStrangers ? undefined : this.dispatcher.view
   }

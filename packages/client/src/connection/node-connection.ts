@@ -41,30 +41,23 @@ import { RequestTable } from './request-table'
 import type { Destination, Security } from './security'
 import { type HybridReading, NO_READING, nextReading } from './stamp-floor'
 
-/** The time from dialling to WELCOME. */
+/** The time allowed from dialling to WELCOME. */
 const HANDSHAKE_TIMEOUT_MS = 5_000
-/** A connection is closed when it owes an answer and has been silent for this long. */
+/** A connection is closed when the node owes an answer and has been silent for this long. */
 const SILENCE_MAX_MS = 10_000
 /** A frame must be complete within this time. */
 const FRAME_ASSEMBLY_MAX_MS = 10_000
-/**
- * A PONG that takes longer than this may have waited in this process's own socket while the process
- * was busy.
- */
+/** A slower PONG may have waited in this process's own socket while the process was busy. */
 const PONG_DOUBT_MS = 100
 const ANSWER_ID_BYTES = 4
-/**
- * Output of this size is sent before the turn ends, so that the node works while this process
- * continues.
- */
+/** This much output is sent before the event-loop turn ends, so the node can start early. */
 const EARLY_BYTES = 16 * 1024
 
-/** Gets the events of a connection. */
 export interface ConnectionOwner {
   onReady(connection: NodeConnection, welcome: Welcome): void
   /** The node has answered a PING, so it is more than an open port. */
   onAlive(connection: NodeConnection): void
-  /** `awaitsReading` has ended. */
+  /** The node has reported its clocks again after this process slept. */
   onReadingRenewed(): void
   /** There is output for `flush`. Called once for each flush. */
   onOutput(connection: NodeConnection): void
@@ -86,11 +79,11 @@ export interface ConnectionSettings {
 }
 
 /**
- * A connection to one node. It performs the handshake, sends what was enqueued during a turn,
- * assigns answers to their requests, and notices when the node is silent.
+ * A connection to one node. It performs the handshake, sends the requests that were enqueued during
+ * an event-loop turn, matches answers to requests, and notices when the node is silent.
  */
 export class NodeConnection implements NodeHealth {
-  /** 'leaving': it gets no new requests, and closes when those in flight are over. */
+  /** A 'leaving' connection gets no new requests, and closes when none is in flight. */
   state: 'opening' | 'ready' | 'leaving' | 'closed' = 'opening'
   /** Set once the connection is ready. */
   nodeId = ''
@@ -99,14 +92,14 @@ export class NodeConnection implements NodeHealth {
   /** The epoch of the node's cluster map when the connection became ready. */
   epoch = 0
   maxValueBytes = VALUE_BYTES_MAX
-  /** The same limit for hashes, lists, sets, sorted sets and streams. */
+  /** Like `maxValueBytes`, for hashes, lists, sets, sorted sets and streams. */
   dataTypeBytesMax = VALUE_BYTES_MAX
   /** Whether the node refuses writes. */
   isReadOnly = false
   knowsCount = false
   /** Whether the node knows LOCAL_ONE, LOCAL_QUORUM and EACH_QUORUM. */
   knowsDatacenters = false
-  /** Whether the node knows TRACE. An earlier one would close the connection. */
+  /** Whether the node knows TRACE. An older node would close the connection on receiving it. */
   takesTraces = false
   /** Whether the node reads a `tracestate` in TRACE. */
   takesTraceStates = false
@@ -114,9 +107,9 @@ export class NodeConnection implements NodeHealth {
   inFlight = 0
   /** The size of these requests. */
   inFlightBytes = 0
-  /** When the last bytes arrived. Latencies are measured by it. */
+  /** When the last bytes arrived. Latency measurements end at this time. */
   receivedMs = 0
-  /** An upper bound of the node's hybrid time, from its last message. */
+  /** An upper bound of the node's hybrid logical clock, from its last WELCOME or PONG. */
   hybrid: HybridReading = NO_READING
   /** Whether this process has slept, and the node has not reported its clocks since. */
   awaitsReading = false
@@ -147,7 +140,7 @@ export class NodeConnection implements NodeHealth {
   private outputAnnounced = false
   /**
    * Since when the node owes an answer: the time of its last bytes, or of the first message sent
-   * after them.
+   * after them. Infinity if it owes none.
    */
   private owedSinceMs = Number.POSITIVE_INFINITY
   /** How many of the requests in flight are long polls. The node owes no answer to these. */
@@ -157,12 +150,12 @@ export class NodeConnection implements NodeHealth {
   private sleepToken = -1
   private pingPending = false
   private pingSentMs = 0
-  /** When the last PING was sent that has been answered. */
+  /** The send time of the last PING that was answered. */
   private pongedMs = Number.NEGATIVE_INFINITY
-  /** PINGs follow each other until `caughtUpMs` has reached this time. */
+  /** PINGs are sent back to back until `caughtUpMs` has reached this time. */
   private awaitedMs = Number.NEGATIVE_INFINITY
   private pongDoubted = false
-  /** The round trip of the last PING, and the shorter one of the last two. */
+  /** The round trip of the last PING. `roundTripMs` is the shorter of the last two. */
   private lastPingMs = Number.POSITIVE_INFINITY
   private roundTripMs = 0
   private assembling = { frames: 0, sinceMs: Number.POSITIVE_INFINITY }
@@ -240,7 +233,7 @@ export class NodeConnection implements NodeHealth {
     this.announceOutput()
   }
 
-  /** Asks for new readings of the node's clocks. An answer to an earlier PING does not count. */
+  /** After a sleep, asks for the node's clocks again. A PONG to an earlier PING is ignored. */
   onWake(): void {
     this.awaitsReading = true
     this.sleepToken = this.pingToken
@@ -250,7 +243,7 @@ export class NodeConnection implements NodeHealth {
     this.ping()
   }
 
-  /** Sends the PINGs that take `caughtUpMs` to a time, which must have passed. */
+  /** Pings until the node has shown that it read everything sent before `timeMs`, a past time. */
   catchUp(timeMs: number): void {
     this.awaitedMs = Math.max(this.awaitedMs, timeMs)
     this.ping()
@@ -331,10 +324,7 @@ export class NodeConnection implements NodeHealth {
     this.connection.destroy()
   }
 
-  /**
-   * Whether the handshake is done. This includes 'leaving': such a node still owes answers, and may
-   * become silent.
-   */
+  /** Whether the handshake is done. Includes 'leaving', because the node still owes answers. */
   private get isOpen(): boolean {
     return this.state === 'ready' || this.state === 'leaving'
   }
@@ -416,7 +406,7 @@ export class NodeConnection implements NodeHealth {
     }
     const { fault, frames } = this.reader
     if (fault !== undefined) {
-      // If even the first frame is invalid, this is not a damaged frame but another kind of server.
+      // An invalid first frame means another kind of server, not a damaged frame.
       const foreign = `${this.address} does not speak Cassiopeia's protocol`
       this.close(protocolError(frames === 0 ? foreign : `${this.address}: ${fault}`))
     }
@@ -439,7 +429,7 @@ export class NodeConnection implements NodeHealth {
     if (type === MessageType.CHALLENGE) {
       const proof = this.handshake.onChallenge(parsePacked(body), this.connection.channel?.binding)
       if (!this.isEncrypted && this.security.triesTls && this.handshake.hasMissedTls) {
-        // The node was upgraded between the two attempts. The next one will be encrypted.
+        // The node was upgraded since it refused TLS. The next connection will be encrypted.
         throw this.connectionError('it has TLS, but has just answered in plain text')
       }
       this.writer.write(MessageType.PROOF, pack(proof))
@@ -477,9 +467,9 @@ export class NodeConnection implements NodeHealth {
     this.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES
     this.remoteClock.observe(monotonicMs, this.receivedMs)
     this.observeHybrid(hybridMs, this.openedMs)
-    // The WELCOME may have been sent before the sleep.
+    // This process slept during the handshake, so the WELCOME's clock readings may be old.
     if (this.awaitsReading) this.onWake()
-    // The handshake took at least one round trip, so a first PING that is held up does not count.
+    // The handshake took at least one round trip, so it caps a first PING that is delayed.
     this.lastPingMs = this.receivedMs - this.openedMs
     this.owner.onReady(this, welcome)
     this.ping()
@@ -494,7 +484,7 @@ export class NodeConnection implements NodeHealth {
       case MessageType.FAULT: {
         if (to - from < ANSWER_ID_BYTES) throw protocolError('an answer without an id')
         const attempt = this.requests.take(readUint32(buffer, from))
-        // The answer is late, and the request was given up; or there never was one.
+        // The request was given up before this answer came, or was never sent.
         if (attempt === undefined) return
         this.end(attempt)
         this.owner.onAnswer(attempt, type, buffer, from, to)
@@ -553,9 +543,9 @@ export class NodeConnection implements NodeHealth {
   }
 
   /**
-   * A PONG that was held up makes the remote clock seem behind. All deadlines would then be too
-   * early, and the node would drop the requests. So a slow PONG is ignored, unless the next one is
-   * slow too: then the network is slow.
+   * A delayed PONG makes the remote clock seem behind. All deadlines would then be too early, and
+   * the node would drop the requests. So a slow PONG is ignored, unless the next PONG is slow too:
+   * then the network is slow.
    */
   private observeRemote(remoteMs: number): void {
     const isSlow = this.receivedMs - this.pingSentMs > PONG_DOUBT_MS

@@ -9,7 +9,7 @@ export class PoolNode implements Routable {
   readonly target: HostPort
   /** The id of the member that has this address in the cluster map. */
   memberId: string | undefined
-  /** The datacenter of the member that it leads to, if that is known. */
+  /** The datacenter of the member at this address, if known. */
   datacenter: string | undefined
   connection: NodeConnection | undefined
   /** A connection with newer credentials. It replaces `connection` when it is ready. */
@@ -17,11 +17,11 @@ export class PoolNode implements Routable {
   /** Failed connections in a row since the node last answered a ping. */
   failures = 0
   lastError: CassioError | undefined
-  /** Kept when the connection is lost, because the node's clock continues. */
+  /** The last reading of the node's clock. It stays useful after the connection is lost. */
   hybrid: HybridReading | undefined
   /** Whether the last handshake failed in a way that repeating it does not change. */
   isRefusing = false
-  /** Once a node has had TLS, an answer that it has none is taken for an attack. */
+  /** Once a node has used TLS, a claim that it has no TLS is treated as a downgrade attack. */
   hasHadTls = false
   redial: Timer | undefined
 
@@ -54,12 +54,12 @@ export class PoolNode implements Routable {
     return this.connection?.isResponsive(nowMs) ?? false
   }
 
-  /** Whether it is overloaded, and has as many calls as it accepts. */
+  /** Whether the node is overloaded, and already has as many calls as it accepts. */
   isAtCapacity(nowMs: number): boolean {
     return this.connection?.capacity.isReached(this.inFlight, nowMs) ?? false
   }
 
-  /** Whether it can take calls that an overloaded node does not. */
+  /** Whether the node can take over calls from an overloaded node. */
   hasSpareCapacity(nowMs: number): boolean {
     if (this.isReadOnly || !this.isResponsive(nowMs)) return false
     return this.connection!.capacity.hasSpare(this.inFlight, nowMs)

@@ -3,7 +3,7 @@ import { CassioError, isOfKind } from '@cassiopeia/protocol'
 import type { ClientPorts } from '../options'
 
 const TICK_MS = 1_000
-/** The event loop is never this late when it is merely busy. */
+/** A timer this late means a paused process: a merely busy event loop is never so late. */
 const LATE_MS = 2_000
 
 /**
@@ -35,7 +35,7 @@ export async function retryAfterProcessPause<T>(
     try {
       return await run()
     } catch (error) {
-      // The call's timer may have fired before this one.
+      // The call's timeout may have fired before the tick that would notice the pause.
       checkForPause()
       const isTransient =
         error instanceof CassioError && isOfKind(error.code, 'silent') && mayRepeat(error)

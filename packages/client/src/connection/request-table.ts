@@ -42,10 +42,7 @@ export class RequestTable<T> {
     return this.ids[slot] === id ? this.entries[slot] : undefined
   }
 
-  /**
-   * Removes an entry.
-   * @returns the entry; undefined when nothing awaits this id.
-   */
+  /** Removes and returns an entry; undefined when nothing awaits this id. */
   take(id: number): T | undefined {
     const slot = id & this.mask
     const entry = this.entries[slot]
@@ -55,10 +52,7 @@ export class RequestTable<T> {
     return entry
   }
 
-  /**
-   * Removes all entries.
-   * @returns the entries, in no particular order.
-   */
+  /** Removes and returns all entries, in no particular order. */
   takeAll(): T[] {
     const taken = this.entries.filter((entry) => entry !== undefined)
     this.entries.fill(undefined)

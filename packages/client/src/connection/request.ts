@@ -10,7 +10,7 @@ export type Body =
       readonly isOnce?: boolean
     }
 
-/** Calls whose parameter `level` is their own consistency level. */
+/** Control calls that carry their consistency level in the parameter `level`. */
 const WITH_LEVEL: ReadonlySet<ControlMethod> = new Set([
   'touch',
   'items',
@@ -25,20 +25,17 @@ export function hasLevelParam(body: Body): boolean {
 
 /** A request as its connection sees it. The dispatcher's `Attempt` adds what retries need. */
 export interface OutgoingRequest {
-  /**
-   * False until the request is written at the end of the turn; `id` and `sentMs` are not set
-   * before.
-   */
+  /** False until the request is written to the connection, which sets `id` and `sentMs`. */
   isSent: boolean
   id: number
   sentMs: number
   /** The epoch of the cluster map by which the node was chosen. */
   epoch: number
-  /** By this process's clock. The node drops the request if it has not begun it by then. */
+  /** By this process's clock. The node drops a request that it has not begun by then. */
   deadlineMs: number
-  /** Whether the request no longer counts: an answer, or its absence, changes nothing. */
+  /** Whether the request has ended or was given up. A later answer is ignored. */
   isOver: boolean
-  /** See `OverdueAttempt`. */
+  /** Whether the node has reported (OVERDUE) that it still awaits replicas at the deadline. */
   isOverdue: boolean
   readonly operation: {
     readonly body: Body

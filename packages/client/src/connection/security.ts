@@ -134,7 +134,7 @@ export class Security {
     return new DiallerHandshake({ ...hello, ...claims }, options.secret, { login })
   }
 
-  /** Why a connection to this node must use TLS; undefined if it need not. */
+  /** The error for a plain-text connection to this node; undefined if plain text is allowed. */
   plainRefusal({ address, hasHadTls }: Destination): CassioError | undefined {
     if (!this.isRequired && !hasHadTls) return undefined
     const [reason, advice] = this.isRequired

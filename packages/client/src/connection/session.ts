@@ -23,10 +23,10 @@ export class Session {
   private link: Link | undefined
   private madePorts: ClientPorts | undefined
   private closing: Promise<void> | undefined
-  /** Links whose `connect` failed, until they are closed. */
+  /** The pending closes of links whose `connect` failed. */
   private readonly abandoned = new Set<Promise<void>>()
   private hasFailed = false
-  /** Whether the last `connect` has failed only because a function gave no credentials. */
+  /** Whether the last `connect` failed only because a credential function gave no result. */
   private lackedCredentials = false
   private readonly aborter = new AbortController()
   /** Watches the abort signals of waits that last longer than a single call. */
@@ -83,14 +83,14 @@ export class Session {
   }
 
   /**
-   * The size of a value that all connected nodes accept.
+   * A value size that all connected nodes accept, at most 1 MiB.
    * @throws as `dispatcher` does.
    */
   get valueBytesMax(): number {
     return this.dispatcher().pool.valueBytesMax
   }
 
-  /** Whether new credentials have replaced those of this connection, or are about to. */
+  /** Whether new credentials have replaced this connection's credentials, or are about to. */
   isRenewed(connection: PoolNode['connection']): boolean {
     return !this.isClosed && this.link?.dispatcher.pool.login.isRenewed(connection) === true
   }
@@ -153,8 +153,8 @@ export class Session {
 
   private async fetchMap(link: Link): Promise<void> {
     const { dispatcher, maps } = link
-    // If the first `connect` fails, the calls that wait for it fail, too. A later attempt, which a
-    // call has started, is repeated as long as calls are in flight.
+    // If the first `connect` fails, the calls that wait for it fail too. A later `connect` is
+    // repeated as long as calls are in flight.
     const hasFailedBefore = this.hasFailed
     try {
       await maps.fetchFirst(this.settings.connectTimeoutMs, this.aborter.signal)
@@ -210,7 +210,7 @@ async function closeLink({ dispatcher, maps, stopWatching }: Link): Promise<void
   await dispatcher.close()
 }
 
-/** Waits for `work`, but not after a simulation has stopped: its connections never close then. */
+/** Waits for `work`, or until a simulation stops, after which connections never close. */
 async function settledOrStill(
   work: Promise<unknown>,
   onStandstill: NonNullable<ClientPorts['onStandstill']>,

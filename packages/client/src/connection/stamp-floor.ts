@@ -10,14 +10,14 @@ import {
 import type { Body } from './request'
 
 /**
- * An upper bound of a node's hybrid time: the time that it reported, plus the time that the report
- * may have taken.
+ * An upper bound of a node's hybrid logical clock, from which the node takes its stamps: the time
+ * that the node reported, plus the time that the report may have travelled.
  */
 export interface HybridReading {
   readonly ceilingMs: number
   /** When the report arrived, by this process's monotonic clock. */
   readonly atMs: number
-  /** The time that was added, if it is more than `TRAVEL_MS.near`. */
+  /** The travel time included in `ceilingMs`, if it is more than `TRAVEL_MS.near`. */
   readonly travelMs?: number
   /** Whether this process has slept since: see `WakeDetector`. */
   readonly isOutdated?: true
@@ -26,21 +26,20 @@ export interface HybridReading {
 export const NO_READING: HybridReading = Object.freeze({ ceilingMs: 0, atMs: 0 })
 
 /**
- * The most that is added for travel: `near`, or a little more than the usual round trip of a node
- * that is farther away. An answer that took longer was held up, and it is not known how much of
- * that came after the node read its clock. No link on earth needs more than `far`.
+ * Caps the travel time that is added to a reading. The cap is `near`, or a little more than the
+ * usual round trip of a distant node, and at most `far`, which is enough for any link on earth. A
+ * slower answer was delayed, and it is unknown how much of the delay came after the node read its
+ * clock.
  */
 const TRAVEL_MS = Object.freeze({ near: 100, far: 1_000 })
 const USUAL_MARGIN = 1.25
-/**
- * A node whose reading is this much above the lowest has a clock so wrong that it gives no stamps.
- */
+/** Readings this far above the lowest are ignored: a node with such a clock assigns no stamps. */
 const SPREAD_MAX_MS = 5_000
 /** How much faster than ours a node's clock may run. */
 const CLOCK_RATE_MAX = 1.01
 
 /**
- * The bound after a node has reported `hybridMs`, in answer to a message sent `tookMs` ago.
+ * The new reading after a node has reported `hybridMs`, in answer to a message sent `tookMs` ago.
  * @param usualMs The node's usual round trip; 0 if it is not known.
  */
 export function nextReading(
@@ -55,7 +54,7 @@ export function nextReading(
   const ceilingMs = hybridMs + travelMs
   if (tookMs > travelMsMax && ceilingMs < ceilingAt(previous, nowMs)) {
     if (previous.isOutdated !== true) return previous
-    // Both are upper bounds, and the lower one counts.
+    // The previous reading and this slow answer both give upper bounds. Use the lower.
     const boundMs = Math.min(ceilingAt(previous, nowMs), hybridMs + tookMs)
     return { ceilingMs: boundMs, atMs: nowMs, travelMs: boundMs - hybridMs }
   }
@@ -72,18 +71,18 @@ function ceilingAt({ ceilingMs, atMs }: HybridReading, nowMs: number): number {
 }
 
 /**
- * A time that no stamp given so far exceeds, computed from what the nodes reported of their hybrid
- * clocks. Pure.
+ * An upper bound of the time in any stamp assigned so far, computed from the readings of the nodes'
+ * hybrid clocks. Pure.
  *
  * An attempt of a write with unknown outcome may survive on a few replicas, under a stamp that the
- * client does not know. The next attempt must get a higher stamp. Otherwise the first one could
+ * client does not know. The next attempt must get a higher stamp. Otherwise the first attempt could
  * reappear, and win over writes made after the call was acknowledged.
  * @returns 0 when no node has reported its time.
  */
 export function stampFloor(readings: readonly HybridReading[], nowMs: number): number {
   const known = readings.filter(({ ceilingMs }) => ceilingMs > 0)
   const ceilings = known.map((reading) => ceilingAt(reading, nowMs))
-  // A reading that has missed a sleep must not make the right ones seem far ahead.
+  // A reading from before a sleep may be too low, and would make the others seem far ahead.
   const current = ceilings.filter((_, index) => known[index]!.isOutdated !== true)
   const lowest = Math.min(...(current.length > 0 ? current : ceilings))
   const sane = ceilings.filter((ceiling) => ceiling - lowest <= SPREAD_MAX_MS)
@@ -91,7 +90,8 @@ export function stampFloor(readings: readonly HybridReading[], nowMs: number): n
 }
 
 /**
- * Prepares a write to be sent again. It gets a name if an earlier attempt may have taken effect.
+ * Prepares a write to be sent again. If an earlier attempt may have taken effect, the write also
+ * gets an id, so that nodes can recognise the repeat (see `nameRepeat`).
  */
 export function markRepeat(
   { body, mayBeApplied, sinceMs }: { body: Body; mayBeApplied: boolean; sinceMs: number },

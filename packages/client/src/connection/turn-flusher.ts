@@ -2,8 +2,8 @@ import type { Ports } from '@cassiopeia/env'
 import type { NodeConnection } from './node-connection'
 
 /**
- * Sends the output of each connection once at the end of a turn, however many calls were made in
- * it. Large output is sent earlier.
+ * Sends each connection's output once, at the end of the event-loop turn, however many calls were
+ * made in that turn. Large output is sent earlier.
  */
 export class TurnFlusher {
   private outputs: NodeConnection[] = []
@@ -15,7 +15,7 @@ export class TurnFlusher {
     private readonly epoch: () => number,
   ) {}
 
-  /** Call this once for a connection between two of its flushes. */
+  /** Schedules a flush of the connection. Call it at most once between two flushes. */
   request(connection: NodeConnection): void {
     if (this.outputs.push(connection) > 1) return
     this.turnMs = this.ports.clock.monotonicMs()
@@ -28,10 +28,7 @@ export class TurnFlusher {
     connection.push(this.turnMs, this.epoch())
   }
 
-  /**
-   * The current time. While calls are made in the same turn it is read only once, which is exact
-   * enough for them.
-   */
+  /** The current time. It is cached while a flush is pending, which is exact enough for calls. */
   nowMs(): number {
     return this.outputs.length > 0 ? this.turnMs : this.ports.clock.monotonicMs()
   }

@@ -1,11 +1,11 @@
 import type { Clock } from '@cassiopeia/env'
 
 /**
- * The pool looks every second. After a longer gap than this, the allowance for drift in
- * `stampFloor` would soon put the names of atomic operations ahead of the nodes' clocks.
+ * The pool checks every second, so a longer gap counts as a sleep. `stampFloor` adds clock drift
+ * over the gap, which would soon put the ids of atomic operations ahead of the nodes' clocks.
  */
 const GAP_MAX_MS = 10_000
-/** How much more than the monotonic clock the wall clock may advance between two looks. */
+/** How much further than the monotonic clock the wall clock may advance between two checks. */
 const UNCOUNTED_MAX_MS = 1_000
 
 /**

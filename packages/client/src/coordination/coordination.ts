@@ -220,7 +220,7 @@ export class Coordination {
   }
 }
 
-/** A second key that belongs to `key`. */
+/** Appends `name` to `key`, for an auxiliary key. */
 function siblingKey(key: Key, name: string): Key {
   if (typeof key === 'string') return key + name
   if (key instanceof Uint8Array) return Buffer.concat([key, Buffer.from(name)])
@@ -229,7 +229,7 @@ function siblingKey(key: Key, name: string): Key {
 
 /**
  * Waits until `parties` members have arrived. The first member that sees them all begins the next
- * round, which lets them continue.
+ * round and removes their entries, which lets them continue.
  */
 async function waitAtBarrier(member: LineMembership, parties: number): Promise<void> {
   let joinedRound = 0

@@ -9,7 +9,8 @@ export {
   updateLineEntry,
 } from '@cassiopeia/protocol'
 
-// Decides which entries of a line are admitted, and which are dead. Pure.
+// A lock, semaphore or barrier is stored as a line: a queue with one entry per holder or waiter.
+// This file decides which entries are admitted, and which are dead. Pure.
 
 export const EMPTY: LockLine = Object.freeze({ entries: [] })
 
@@ -19,23 +20,17 @@ export function isWithin({ entries }: LockLine, id: string, seats: number): bool
   return index >= 0 && index < seats
 }
 
-/**
- * Whether an entry is admitted to a lock: it is the first, or it and all before it are 'shared'.
- */
+/** Whether an entry holds a lock: it is first, or it and all entries before it are 'shared'. */
 export function isAdmitted({ entries }: LockLine, id: string): boolean {
   const index = entries.findIndex((each) => each.id === id)
   if (index <= 0) return index === 0
   return entries.slice(0, index + 1).every(({ kind }) => kind === 'shared')
 }
 
-/**
- * Finds the entries that have sent no heartbeat for too long. It measures this by the
- * observer's own clock alone.
- */
+/** Finds the entries that have sent no heartbeat for too long, by the observer's clock alone. */
 export class DeadEntryDetector {
   private readonly seen = new Map<string, { readonly beat: number; readonly sinceMs: number }>()
 
-  /** @returns the ids of the dead entries. */
   findDead({ entries }: LockLine, nowMs: number): string[] {
     const known = new Set(entries.map(({ id }) => id))
     for (const id of this.seen.keys()) if (!known.has(id)) this.seen.delete(id)

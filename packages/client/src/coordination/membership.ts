@@ -26,11 +26,11 @@ export interface HoldOptions {
   /** Ends the wait with CASSIO_ABORTED. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Called when the lock is lost or may be lost, because no node could be reached for `ttlMs`, the
-   * login has ended, or this process was paused.
+   * Called when the lock is or may be lost, because no node could be reached for `ttlMs`, the login
+   * has ended, or this process was paused.
    */
   readonly onLost?: ((reason: Error) => void) | undefined
-  /** Called when the client's login has ended. The lock is lost unless a new one comes in time. */
+  /** Called when the client's login ends. The lock is lost unless a new login comes in time. */
   readonly onProblem?: ((error: CassioError) => void) | undefined
 }
 
@@ -60,7 +60,7 @@ export interface LinePorts extends WaitPorts {
 
 /** The fields of a new entry that its member chooses. */
 export type OwnFields = Pick<LockLineEntry, 'kind' | 'data' | 'seats'>
-/** Those fields, or a function that derives them from the line. */
+/** The entry's fields, or a function that derives them from the line. */
 type Own = OwnFields | ((line: LockLine) => OwnFields)
 
 const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost', 'onProblem'])
@@ -69,7 +69,10 @@ export const TTL_MS = { min: 1_000, standard: 30_000, max: 3_600_000 }
 const BEATS = 3
 const POLL_MS = { min: 20, max: 500 }
 
-/** This program's entry in a line. It stays there as long as heartbeats are written. */
+/**
+ * This program's entry in a line: the queue of holders and waiters (its members) that a lock,
+ * semaphore or barrier stores under its key. The entry stays as long as heartbeats are written.
+ */
 export class LineMembership implements Held {
   fence = 0n
   private readonly controller = new AbortController()
@@ -77,7 +80,7 @@ export class LineMembership implements Held {
   private readonly detector = new DeadEntryDetector()
   private readonly id: string
   private readonly ttlMs: number
-  /** Before this time no other member can have been admitted in its place. */
+  /** Until this time no other member can have removed this entry as dead. */
   private safeUntilMs = 0
   private beatAtMs = 0
   private timer: Timer | undefined
@@ -114,10 +117,10 @@ export class LineMembership implements Held {
   }
 
   /**
-   * Joins the end of the line, and waits until it is admitted.
+   * Joins the end of the line, and waits until this entry is admitted.
    * @param step Runs after each read of the line.
-   * @throws CassioError CASSIO_TIMEOUT, CASSIO_ABORTED and those of all calls. It has left the line
-   *   then.
+   * @throws CassioError CASSIO_TIMEOUT, CASSIO_ABORTED, or the error of a call, after leaving the
+   * line.
    */
   async enter(
     own: Own,
@@ -144,7 +147,7 @@ export class LineMembership implements Held {
         else if (this.nowMs >= this.beatAtMs) {
           await retryAfterProcessPause(this.ports, () => this.beat())
         }
-        // Polls must not take all that is left of the user's rate.
+        // The user's rate limit refused the poll. Pause, so that other calls get their share.
         if (isRefused)
           await this.sleep(
             Math.min(POLL_MS.max, this.ttlMs / 10, Math.max(0, untilMs - this.nowMs)),

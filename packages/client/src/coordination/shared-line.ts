@@ -15,8 +15,8 @@ import { isLine, keptForMs, type LockLine } from './line'
 import { SharedValue } from './shared-value'
 
 /**
- * The line of a lock. A member's changes of its own entry are made by a node, so they never lose to
- * those of other members and take effect in the order of their arrival.
+ * A lock's queue of holders and waiters. A node applies each member's edit of its own entry, so
+ * edits never conflict with other members' edits, and take effect in the order of their arrival.
  */
 export class SharedLine extends SharedValue<LockLine> {
   private lacksLineCommand = false
@@ -30,13 +30,13 @@ export class SharedLine extends SharedValue<LockLine> {
   }
 
   /**
-   * After a join, `latest` includes the new entry. After other edits it may be older than they are.
+   * After a join, `latest` includes the new entry. After other edits `latest` may be out of date.
    * @returns the stamp of the change; undefined if the line has no such entry.
    * @throws CassioError as `change` does.
    */
   async edit(edit: LineEdit): Promise<string | undefined> {
     const command = { do: 'line', edit: encodeValue(edit).bytes } as const
-    // A heartbeat or leave may be repeated, so it needs no read first, which a node could refuse.
+    // Only a join needs a read after an unknown outcome: a heartbeat or leave is safe to repeat.
     if (!this.lacksLineCommand && !(this.isUnsure && 'join' in edit)) {
       if (!this.isUnsure && editLine(this.latest, edit) === this.latest) return undefined
       let answer: SerialAnswer | undefined

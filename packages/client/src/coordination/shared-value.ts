@@ -9,7 +9,6 @@ const CHANGES_MAX = 200
 /** The result of a conditional write. */
 type Receipt = Pick<WriteReceipt, 'applied' | 'stamp' | 'current'>
 
-/** The result of a change. */
 export interface Changed<Value> {
   readonly value: Value | undefined
   /** The stamp of the write; undefined when nothing had to be written. */
@@ -17,8 +16,8 @@ export interface Changed<Value> {
 }
 
 /**
- * A value that several clients change by functions. It remembers the latest version that it has
- * seen, so a change takes a single round trip if no other client has changed the value since.
+ * A value that several clients change by conditional writes. This class remembers the latest
+ * version seen, so a change takes one round trip if no other client has changed the value since.
  */
 export class SharedValue<Value> {
   private known: Entry<Value> | undefined
@@ -39,7 +38,6 @@ export class SharedValue<Value> {
     return this.known?.value
   }
 
-  /** Reads the current value. */
   async read(): Promise<Value | undefined> {
     this.see(await this.client.getEntry<Value>(this.key, { consistency: 'QUORUM' }))
     this.isUnsure = false
@@ -98,7 +96,7 @@ export class SharedValue<Value> {
   }
 
   /**
-   * Finds out whether a write took effect whose answer was lost.
+   * Finds out whether a write whose answer was lost took effect.
    * @throws `error` when this cannot be found out.
    */
   private async lookUpOutcome(error: CassioError): Promise<Receipt> {

@@ -46,10 +46,10 @@ export async function waitFor<Found>(
   }
 }
 
-/** The result of a poll that a node has refused because of a limit of the user. */
+/** The result of a poll that a node has refused because the user is over a limit. */
 export const ABOVE_RATE: unique symbol = Symbol('above the rate')
 
-/** Makes one poll of a wait. A limit of the user fails it only when the wait's time is up. */
+/** Polls once. A refusal for a user limit gives `ABOVE_RATE`, or is thrown after `untilMs`. */
 export async function pollUntil<Found>(
   ports: WaitPorts,
   untilMs: number,

@@ -17,10 +17,7 @@ export interface Worker extends Held {
 
 /** Options of `drain`. `waitMs` applies to each worker. */
 export interface DrainOptions extends WaitOptions {
-  /**
-   * Called after a worker has left, with the name that it gave to `join`, and how many are still to
-   * leave.
-   */
+  /** Called after a worker has left, with its name from `join` and the number still to leave. */
   readonly onLeft?: ((name: unknown, left: number) => void) | undefined
 }
 

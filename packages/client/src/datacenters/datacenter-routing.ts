@@ -8,20 +8,20 @@ import type { ClientSettings } from '../options'
 import { FailoverPolicy } from './failover-policy'
 import { type GivenLevels, noDatacenterError, settleLevel } from './request-level'
 
-/** Connections to other datacenters stay for this many ticks after a request has needed them. */
+/** Connections to other datacenters stay for this many ticks (seconds) after their last use. */
 const FAR_TICKS = 60
-/** Writes get a stamp floor for this many ticks after a change: twice what clocks may differ by. */
+/** How many ticks `stampFloor` applies after a switch of datacenter: twice the clock skew limit. */
 const FLOOR_TICKS = 10
 
 export type DatacenterSettings = GivenLevels & Pick<ClientSettings, 'datacenter' | 'failover'>
 
 /**
- * Keeps a client in its datacenter. Only clients of a cluster with schemes load this.
+ * Keeps a client's requests in its datacenter. Loaded only if the cluster has datacenters.
  *
- * - A request at a LOCAL level goes to the current datacenter and to no other, also when it is
- *   hedged or repeated. `FailoverPolicy` says which one that is.
- * - Any other request has the same promise everywhere. It leaves the current datacenter only if no
- *   node there can serve it.
+ * - A request at a LOCAL level goes only to the current datacenter, even when it is hedged or
+ *   repeated. `FailoverPolicy` decides which datacenter is current.
+ * - Any other level gives the same guarantee in every datacenter. Such a request leaves the current
+ *   datacenter only if no node there can serve it.
  * - Other datacenters are dialled when a request or the policy needs them, and left a minute later.
  */
 export class DatacenterRouting implements Locality {
@@ -30,9 +30,9 @@ export class DatacenterRouting implements Locality {
   private tickedMs = Number.NEGATIVE_INFINITY
   /** All datacenters are wanted until this tick. */
   private farUntil = 0
-  /** Single nodes that calls have asked for, and until which tick. */
+  /** Nodes of other datacenters that calls have targeted, and the tick until which each is kept. */
   private readonly targets = new Map<PoolNode, number>()
-  /** The last tick in which a call was waiting that any datacenter could serve. */
+  /** The last tick in which a call was dispatched that any datacenter could serve. */
   private movableAt = Number.NEGATIVE_INFINITY
   private floorUntil = 0
   private floorMs = 0
@@ -53,12 +53,12 @@ export class DatacenterRouting implements Locality {
     return this.policy.current
   }
 
-  /** Whether the map has no member in the current datacenter. A newer one may have some again. */
+  /** Whether the map has no member in the current datacenter. A newer map may have some again. */
   get isDeserted(): boolean {
     return !this.view.datacenters.includes(this.current)
   }
 
-  /** A client without `datacenter` stays where it got its first map, while there are members. */
+  /** A client without `datacenter` keeps the one it chose first, as long as that has members. */
   install(view: ClusterView): void {
     this.view = view
     if (this.settings.datacenter !== undefined || view.datacenters.includes(this.current)) return
@@ -92,8 +92,8 @@ export class DatacenterRouting implements Locality {
   }
 
   /**
-   * Finds out whether a request must stay in the current datacenter.
-   * @returns an error if it must, but the client has none.
+   * Sets `operation.isLocal`: whether the request must stay in the current datacenter.
+   * @returns an error if it must, but the client has not named its datacenter.
    */
   admit(operation: Operation): CassioError | undefined {
     const { view, settings } = this
@@ -105,10 +105,7 @@ export class DatacenterRouting implements Locality {
     return operation.isLocal && lacksDatacenter ? noDatacenterError(level, view) : undefined
   }
 
-  /**
-   * Chooses between a node of the current datacenter and those of the others.
-   * @param near The best one of the current datacenter.
-   */
+  /** Chooses between `near`, the best node of the current datacenter, and nodes elsewhere. */
   choose(
     operation: Operation,
     near: PoolNode | undefined,
@@ -128,20 +125,20 @@ export class DatacenterRouting implements Locality {
   }
 
   /**
-   * After a change of the datacenter, the new one may have clocks that are behind, and may not have
-   * the client's last writes yet.
+   * After a switch, the new datacenter's clocks may be behind, and its replicas may lack the
+   * client's last writes.
    * @returns a time above the stamps of those writes; 0 if none is needed.
    */
   stampFloor(nowMs: number): number {
     if (this.ticks >= this.floorUntil) return 0
-    // A new floor for every write would drive the nodes' clocks ahead.
+    // Raise the floor only after a write elsewhere: doing it always would drive clocks ahead.
     const hasWritten = ({ datacenter, connection }: PoolNode) =>
       datacenter !== this.current && connection!.wroteMs > this.floorAtMs
     if (this.pool.ready.some(hasWritten)) this.readFloor(nowMs)
     return this.floorMs
   }
 
-  /** A floor that was read right after a sleep rests on outdated readings. */
+  /** Recomputes the floor, which may rest on clock readings from before this process slept. */
   onReadingRenewed(nowMs: number): void {
     if (this.ticks < this.floorUntil) this.readFloor(nowMs)
   }
@@ -151,7 +148,7 @@ export class DatacenterRouting implements Locality {
     this.floorAtMs = nowMs
   }
 
-  /** A long poll does not keep a connection, so that a watch returns to the current datacenter. */
+  /** Keeps a connection to `target`. Long polls do not, so that watches return to `current`. */
   private want(target: PoolNode, { isLongPoll }: Operation): void {
     if (isLongPoll || target.datacenter === this.current) return
     const isWanted = this.wants(target)

@@ -11,11 +11,11 @@
 
 /** The client leaves a datacenter after this many ticks without an answer from any node. */
 export const SILENT_TICKS_MAX = 5
-/** It returns to a preferred datacenter after this many ticks with answers. */
+/** The client returns to a preferred datacenter after this many ticks with answers. */
 export const STEADY_TICKS_MIN = 30
 /**
- * A single silent tick may be a lost packet. After this many the datacenter is no longer steady,
- * and the others are dialled, so that their order can be kept when the client has to leave.
+ * A single silent tick may be a lost packet. After this many, a datacenter loses its steady ticks.
+ * If it is the current one, the others are dialled, so that failover can follow their order.
  */
 const DOUBT_TICKS = 2
 
@@ -43,7 +43,7 @@ export class FailoverPolicy {
     return this.sites[this.index]!.silentTicks > 0
   }
 
-  /** Whether the client needs connections to this datacenter, to use it or to watch it. */
+  /** Whether the client needs connections to this datacenter, to use it or to monitor it. */
   needs(name: string): boolean {
     const index = this.names.indexOf(name)
     if (index < 0) return false

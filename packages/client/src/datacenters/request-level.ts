@@ -14,15 +14,15 @@ import { hasLevelParam } from '../connection/request'
 import type { Operation } from '../dispatch/operation'
 import type { ClientSettings } from '../options'
 
-/** Finds out which level a request has in a cluster with datacenters. Pure. */
+/** Determines a request's consistency level in a cluster with datacenters. Pure. */
 
 export type GivenLevels = Pick<ClientSettings, 'readLevelGiven' | 'writeLevelGiven'>
 
 const { LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
 
 /**
- * Returns a request's level; 0 for a control call that has none. An atomic operation gets the level
- * of the plain requests on its keys as a parameter, because its node must keep their promises.
+ * Returns a request's level; 0 for a control call that has none. For an atomic operation, this sets
+ * `params.level` to the level of plain requests on its keys, whose guarantees the node must keep.
  */
 export function settleLevel(operation: Operation, view: ClusterView, given: GivenLevels): number {
   const { body, level } = operation
@@ -33,7 +33,7 @@ export function settleLevel(operation: Operation, view: ClusterView, given: Give
     const { keyspace = 0 } = body.params as { readonly keyspace?: number }
     const code = atomicLevel([keyspacePrefix(keyspace)], view, given)
     if (code === LOCAL_QUORUM) params.level = 'LOCAL_QUORUM'
-    // A lease must outlast the nodes of its client's datacenter, so any node may serve the call.
+    // A lease must survive the loss of its client's datacenter, so any node may serve the call.
     return 0
   }
   if (body.method !== 'serial' && body.method !== 'transaction') return 0
@@ -42,7 +42,7 @@ export function settleLevel(operation: Operation, view: ClusterView, given: Give
   return code
 }
 
-/** The error of a request at a LOCAL level from a client that has not said where it is. */
+/** The error of a request at a LOCAL level from a client without the option `datacenter`. */
 export function noDatacenterError(level: number, view: ClusterView): CassioError {
   const name = consistencyName(level as ConsistencyCode)
   const message = `${name} needs the client's datacenter: ${view.datacenters.join(', ')}`
@@ -56,7 +56,7 @@ function keysOf(params: SerialParams | TransactionParams): Buffer[] {
   return 'key' in params ? [params.key] : [...params.reads, ...params.writes].map(({ key }) => key)
 }
 
-/** LOCAL_QUORUM counts if any read or write of these keys would have it; then LOCAL_ONE. */
+/** The level of plain requests on these keys. If they differ, LOCAL_QUORUM wins, then LOCAL_ONE. */
 function atomicLevel(keys: readonly Buffer[], view: ClusterView, given: GivenLevels): number {
   const levels = keys.flatMap((key) => {
     const id = keyspaceIdOfKey(key, 0, key.length)

@@ -1,7 +1,7 @@
 /**
- * Ends calls when their AbortSignal fires. Many calls may share a signal, and Node.js warns of more
- * than ten listeners on one. So each signal gets a single listener, which stays while there are
- * calls for it.
+ * Ends calls when their AbortSignal fires. Many calls may share a signal, and Node.js warns if a
+ * signal has more than ten listeners. So each signal gets a single listener, which stays while
+ * there are calls for it.
  */
 export class AbortListeners<Call> {
   private readonly calls = new Map<AbortSignal, Set<Call>>()

@@ -4,14 +4,11 @@ import { overloadedError } from '../failures'
 import { ByteWindow } from './byte-window'
 import type { Operation } from './operation'
 
-/**
- * How many atomic operations may be in flight for each replica: a node refuses more than 256 calls
- * on one connection.
- */
+/** Atomic operations in flight per replica. A node refuses over 256 calls on one connection. */
 const ATOMIC_MAX = 200
 /**
- * The weight of an atomic operation in its window if a single replica serves it. More replicas
- * share the load, and each operation weighs less.
+ * The weight of an atomic operation in `atomicWindow`, divided by the number of replicas that share
+ * the load.
  */
 const ATOMIC_WEIGHT = 60
 /** A backlog up to this size is no overload: a few busy callers only get slower. */
@@ -26,15 +23,12 @@ export interface AdmissionSettings {
 export class Admission {
   inFlight = 0
   /**
-   * How many of them ask for the cluster map. They do not count towards `inFlightMax`, because the
-   * others may be waiting for the map.
+   * Calls in flight that fetch the cluster map. They do not count towards `inFlightMax`, because
+   * the other calls may be waiting for the map.
    */
   private mapCalls = 0
   private readonly window: ByteWindow<Operation>
-  /**
-   * Atomic operations have a window of their own, so that reads continue while they wait for a
-   * majority.
-   */
+  /** Separate, so that reads continue while atomic operations wait for a majority. */
   private readonly atomicWindow: ByteWindow<Operation>
   private readonly operations: Set<Operation> | undefined
   private onIdle: (() => void) | undefined
@@ -54,27 +48,27 @@ export class Admission {
     this.atomicWindow = new ByteWindow(atomicMax * ATOMIC_WEIGHT, onAdmitted)
   }
 
-  /** Why no further call is accepted; undefined if it is. */
+  /** The error for a further call; undefined if one more call is accepted. */
   get refusal(): CassioError | undefined {
     const { inFlightMax } = this.settings
     if (this.inFlight - this.mapCalls < inFlightMax) return undefined
     return overloadedError(`${inFlightMax} calls are in flight (inFlightMax)`)
   }
 
-  /** Whether a further call would have to wait because those in flight are large. */
+  /** Whether a further call would have to wait, because too many bytes are in flight. */
   get isFull(): boolean {
     return this.window.isFull
   }
 
-  /** All operations in flight, if they are watched. */
+  /** All operations in flight. They are tracked only in simulations. */
   get watched(): readonly Operation[] {
     return [...(this.operations ?? [])]
   }
 
   /**
-   * Counts an operation in, until `leave`.
+   * Counts an operation as in flight, until `leave`.
    * @param sharers How many nodes share the load of an atomic operation.
-   * @returns false when it has to wait for `onAdmitted`.
+   * @returns false when the operation has to wait for `onAdmitted`.
    */
   enter(operation: Operation, sharers: number): boolean {
     this.inFlight += 1
@@ -96,8 +90,8 @@ export class Admission {
 
   /**
    * Whether the backlog of this operation's window means an overload. Reads and writes that queue
-   * behind a burst do not: the burst's own callers make them, as in a `Promise.all` of tasks that
-   * read and then write.
+   * behind a burst (see `BurstDetector`) do not: they come from the burst's own callers, as in a
+   * `Promise.all` of tasks that read and then write.
    */
   isCrowded({ isSerial }: Operation): boolean {
     if (isSerial) return this.atomicWindow.backlog > BACKLOG_MIN

@@ -15,9 +15,7 @@ export class Alarm<T extends Sleeper> {
     private readonly onWake: (sleeper: T, nowMs: number) => void,
   ) {}
 
-  /**
-   * Replaces the time that was set for this sleeper before. Times are rounded up to ticks of 10 ms.
-   */
+  /** Sets or replaces the sleeper's wake time. Times are rounded up to ticks of 10 ms. */
   set(sleeper: T, dueMs: number, nowMs: number): void {
     const wakeMs = this.queue.schedule(sleeper, dueMs)
     if (wakeMs < this.timerMs) this.arm(wakeMs, nowMs)
@@ -42,8 +40,8 @@ export class Alarm<T extends Sleeper> {
 
   /**
    * Defers the wake-ups, so that data that has already arrived is handled before a node counts as
-   * silent. If this process was stopped or busy, the answers are there, but their events follow the
-   * timer's.
+   * silent. After this process was stopped or busy, timers fire before the events of waiting
+   * answers.
    */
   private readonly onTimer = (): void => {
     this.timer = undefined

@@ -60,7 +60,7 @@ export interface WriteReceipt {
    * superseded.
    */
   readonly superseded: boolean
-  /** Only for writes with a condition: whether it held. If not, the key is unchanged. */
+  /** Only for conditional writes: whether the condition held. If not, the key is unchanged. */
   readonly applied?: boolean
   /**
    * The current entry when the condition did not hold; absent when the key has no value. Its value
@@ -155,7 +155,7 @@ function readFound(shape: AnswerShape, cell: Buffer, at: number): unknown {
 
 /**
  * @throws CassioError CASSIO_CORRUPT when the stored value cannot be decoded;
- *   CASSIO_VALUE_TOO_LARGE for an omitted collection.
+ * CASSIO_VALUE_TOO_LARGE for a collection that was too large to send.
  */
 export function readValue(cell: Buffer, at: number): unknown {
   try {
@@ -171,7 +171,7 @@ export function readValue(cell: Buffer, at: number): unknown {
 
 /**
  * Copies the value as it is stored.
- * @throws CassioError CASSIO_VALUE_TOO_LARGE for an omitted collection.
+ * @throws CassioError CASSIO_VALUE_TOO_LARGE for a collection that was too large to send.
  */
 export function readStored(cell: Buffer, at: number): StoredValue {
   const [kind, bytes] = [cellKind(cell, at), cellValue(cell, at)]

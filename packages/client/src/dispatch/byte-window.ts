@@ -1,18 +1,11 @@
-/** A call as the window sees it. */
 export interface SizedCall {
-  /**
-   * The bytes that it sends, or that its answer is expected to have; 0 for calls that never wait.
-   * Set by `enter`.
-   */
+  /** Bytes sent, or expected in the answer; 0 for calls that never wait. Set by `enter`. */
   weight: number
 }
 
-/** How much the newest answer counts in the usual size; the first one counts alone. */
+/** The weight of the newest answer in the moving average of answer sizes. */
 const SIZE_WEIGHT = 1 / 8
-/**
- * The assumed size of answers until the first has come. It is large, so that few reads are sent at
- * first.
- */
+/** The assumed answer size before the first answer. Large, so that few reads are sent at first. */
 const FIRST_ANSWER_BYTES = 1024 * 1024
 
 /**
@@ -85,8 +78,7 @@ export class ByteWindow<Call extends SizedCall> {
   }
 
   private admit(): void {
-    // An admitted call may end at once and call `leave`. This loop then continues; a second one
-    // does not start within it.
+    // An admitted call may end immediately and call `leave`, which must not re-enter this loop.
     this.isAdmitting = true
     try {
       for (const next of this.waiting) {

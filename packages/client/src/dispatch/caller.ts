@@ -18,7 +18,7 @@ import type { CallTracing } from '../tracing/call-tracing'
 import { AnswerShape, type WriteReceipt } from './answers'
 import type { Submission } from './dispatcher'
 
-/** The settings of a keyspace. Keyspace 0 has no id. */
+/** The settings of a keyspace. The default keyspace has no id. */
 export type KeyspaceTerms = Pick<Keyspace, 'replicationFactor'> & Partial<Keyspace>
 
 /** Options that few calls need. */
@@ -31,10 +31,7 @@ export interface RoutingOptions {
   readonly level?: number
 }
 
-/**
- * Sends single requests through the session. It takes options that the caller left out from the
- * client's.
- */
+/** Sends single requests through the session. Omitted options default to the client's settings. */
 export class Caller {
   constructor(
     readonly session: Session,
@@ -43,12 +40,12 @@ export class Caller {
     readonly tracing?: CallTracing,
   ) {}
 
-  /** The caller that sends keys as they are. A `KeyspaceCaller` overrides what follows. */
+  /** The caller that adds no keyspace prefix. `KeyspaceCaller` overrides this and what follows. */
   get root(): Caller {
     return this
   }
 
-  /** Undefined for keyspace 0. */
+  /** Undefined for the default keyspace. */
   get keyspaceName(): string | undefined {
     return undefined
   }

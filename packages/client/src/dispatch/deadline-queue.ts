@@ -2,12 +2,9 @@
 export const TICK_MS = 10
 const NOT_QUEUED = -1
 
-/** Something that can be woken. Only the queue changes the fields. */
+/** Something that can be woken. Only the queue changes these fields. */
 export interface Sleeper {
-  /**
-   * When to wake it, in the queue's milliseconds, rounded up to whole ticks; Infinity once it was
-   * woken.
-   */
+  /** When to wake the sleeper, rounded up to whole ticks; Infinity once it was woken. */
   wakeMs: number
   /** Its index in the queue. */
   index: number
@@ -25,10 +22,10 @@ export const NOT_SLEEPING: Sleeper = Object.freeze({
  *
  * Hundreds of thousands of calls may begin in a second, but seldom are thousands in flight. A timer
  * wheel would keep each call until its slot comes up, tens of milliseconds later. By then the call
- * has left the garbage collector's young generation. Here a finished call is removed at once, and
- * looking at the others costs a nanosecond each.
+ * has left the garbage collector's young generation. Here a finished call is removed immediately,
+ * and scanning the others costs a nanosecond each.
  *
- * Pure: it has no timer, but says when `collect` should be called.
+ * Pure: the queue has no timer, but says when `collect` should be called.
  */
 export class DeadlineQueue<T extends Sleeper> {
   private readonly sleepers: T[] = []
@@ -39,10 +36,7 @@ export class DeadlineQueue<T extends Sleeper> {
     return this.sleepers.length === 0 ? Number.POSITIVE_INFINITY : this.earliestMs
   }
 
-  /**
-   * Replaces the time that was set for this sleeper before.
-   * @returns when it will be woken.
-   */
+  /** Sets or replaces the sleeper's wake time, and returns that time rounded up to a tick. */
   schedule(sleeper: T, dueMs: number): number {
     const wakeMs = Math.ceil(dueMs / TICK_MS) * TICK_MS
     sleeper.wakeMs = wakeMs

@@ -52,12 +52,12 @@ import { chooseNode, isFirstRate } from './routing-policy'
 import { answerWaitMs, nextWakeMs } from './wake-policy'
 
 /**
- * The name of an atomic operation contains a time this much earlier than the nodes' estimated
- * hybrid time. Nodes move their clocks up to that time, and an estimate that is too high must not
- * put them ahead.
+ * An atomic operation's name (its unique id) contains a time this much before the estimate of the
+ * nodes' hybrid clocks. Nodes advance their clocks to that time, and an estimate that is too high
+ * must not put them ahead.
  */
 const NAMED_BEFORE_MS = 200
-/** A change that waits for new readings checks this often whether their nodes have fallen silent. */
+/** How often a write that awaits clock readings checks whether those nodes have gone silent. */
 const READING_POLL_MS = 50
 
 export interface DispatcherSettings extends PoolSettings, DatacenterSettings {
@@ -84,10 +84,10 @@ export interface Submission {
 }
 
 /**
- * Carries calls to nodes and returns their answers.
+ * Carries calls to nodes and returns their answers. An `Operation` is the state of one call, and an
+ * `Attempt` is one request sent for it.
  *
- * 1. `submit` admits a call to a window, which bounds the bytes in flight, or lets it wait for its
- *    turn.
+ * 1. `submit` admits a call to a window, which bounds the bytes in flight, or queues the call.
  * 2. `dispatch` chooses a node by `routing-policy` and sends the request. Without a suitable node
  *    the call waits for a connection, for the cluster map or for a pause to end.
  * 3. `onAnswer` settles the call, or decides by `retry-policy` what follows a refusal.
@@ -96,7 +96,7 @@ export interface Submission {
  *
  * A write has at most one live attempt. It is sent again only after the node has refused it or
  * answered CASSIO_TIMEOUT, or after the attempt's own deadline: a node drops what it receives
- * later. Two attempts at a time would be faster, but the older one could then overwrite a later
+ * later. Two attempts at a time would be faster, but the older attempt could then overwrite a later
  * write.
  */
 export class Dispatcher implements PoolOwner {
@@ -115,7 +115,7 @@ export class Dispatcher implements PoolOwner {
   /** Operations without a request in flight that wait for a connection, the map or the window. */
   private readonly waiting = new Set<Operation>()
   private readonly bursts: BurstDetector
-  /** Undefined while the cluster has no schemes. */
+  /** Undefined unless the cluster's replicas are given per datacenter. */
   private datacenters: DatacenterRouting | undefined
   /** When a call last succeeded. */
   private answeredAtMs = Number.NEGATIVE_INFINITY
@@ -151,12 +151,11 @@ export class Dispatcher implements PoolOwner {
     return this.routes.view?.epoch ?? 0
   }
 
-  /** Calls without an outcome. */
   get inFlight(): number {
     return this.admission.inFlight
   }
 
-  /** Whether a further call would have to wait because those in flight are large. */
+  /** Whether a further call would have to wait, because too many bytes are in flight. */
   get isFull(): boolean {
     return this.admission.isFull
   }
@@ -171,7 +170,7 @@ export class Dispatcher implements PoolOwner {
     this.resume('map')
   }
 
-  /** The map in use has turned out to be the latest one. */
+  /** Called when the map in use has turned out to be the latest. */
   onMapConfirmed(): void {
     this.resume('map')
   }
@@ -212,7 +211,7 @@ export class Dispatcher implements PoolOwner {
     }
   }
 
-  /** Ends all calls when the simulation has stopped, as no timer will. */
+  /** Ends all calls when the simulation has stopped, because no timer will end them. */
   failWatched({ message }: Error): void {
     for (const operation of this.admission.watched) {
       if (!operation.isDone) this.fail(operation, operation.failure('CASSIO_INVALID', message))
@@ -276,8 +275,8 @@ export class Dispatcher implements PoolOwner {
     const { writeLatencyMs, inFlightBytes } = connection
     const leftMs = deadlineMs - nowMs
     const travelMs = travelTime(inFlightBytes)
-    // An atomic operation that is repeated late may no longer find out whether it was done. So its
-    // attempts get more time, and there are fewer of them.
+    // A node may be unable to tell whether an atomic operation that is repeated late was done. So
+    // such operations get fewer, longer attempts.
     const lifeMs = operation.isSerial ? Math.max(attemptTimeoutMs, leftMs / 4) : attemptTimeoutMs
     attempt.deadlineMs = operation.hasOneAttempt
       ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount, travelMs)
@@ -322,8 +321,7 @@ export class Dispatcher implements PoolOwner {
         this.fail(operation, error)
         return
       }
-      // The exception closes the connection. This call continues like all others that were in
-      // flight on it.
+      // Rethrowing closes the connection, so treat this attempt as lost like the others on it.
       this.lose(attempt, error, nowMs)
       throw error
     }
@@ -362,8 +360,8 @@ export class Dispatcher implements PoolOwner {
   }
 
   /**
-   * Finds the keyspace and the datacenters of an operation.
-   * @returns false if it has ended, or waits for a newer map.
+   * Binds an operation to its keyspace, and finds out whether it must stay in the datacenter.
+   * @returns false if the operation has ended, or waits for a newer map.
    */
   private prepare(operation: Operation, nowMs: number): boolean {
     let error: CassioError | undefined
@@ -422,12 +420,12 @@ export class Dispatcher implements PoolOwner {
     }
   }
 
-  /** Sends a call to another node than the best one, which is overloaded, or holds it back. */
+  /** The best node is overloaded: sends the call to another node, or holds the call back. */
   private divert(operation: Operation, nowMs: number): void {
     const others = this.pool.near.filter((node) => node.hasSpareCapacity(nowMs))
     const node = chooseNode(others, [], operation, this.turn, nowMs)
     if (node !== undefined) this.sendWhenAwake(operation, node, nowMs)
-    // Never refused in the same turn: a caller that tries again at once would block the answers.
+    // Pause before refusing: a caller that retries immediately would starve the event loop.
     else if (operation.pauses === 0) {
       operation.isHeldBack = true
       this.pause(operation, 'pause', nowMs)
@@ -442,7 +440,7 @@ export class Dispatcher implements PoolOwner {
     this.turn = (this.turn + 1) & 0xffff
     const { hash, keyspace } = operation
     const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
-    // Nodes pass a change on to the key's first live replica, so any other choice costs a hop.
+    // Nodes forward such a call to the key's first live replica, so another choice costs a hop.
     const leader = replicas.length > 1 && operation.hasLeader ? replicas[0]! : undefined
     const near =
       leader !== undefined && isFirstRate(leader, operation, nowMs)
@@ -452,7 +450,7 @@ export class Dispatcher implements PoolOwner {
     return this.datacenters.choose(operation, near, this.turn, nowMs)
   }
 
-  /** Sends a call, unless it is a change and the readings of the nodes' clocks are outdated. */
+  /** Sends a call. After this process has slept, writes first wait for new clock readings. */
   private sendWhenAwake(operation: Operation, node: PoolNode, nowMs: number): void {
     if ((operation.isWrite || operation.isSerial) && this.pool.awaitsReadings(node, nowMs)) {
       this.wait(operation, 'connection', nowMs + READING_POLL_MS, nowMs)
@@ -508,7 +506,7 @@ export class Dispatcher implements PoolOwner {
     // The login of this connection has ended, but the next one may have new credentials.
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
     const usual = lacksReplicas(error) ? 'askAnother' : actionAfter(error.code, operation.isOnce)
-    // The node's map or the client's is old. A transaction has looked its ids up itself.
+    // The node's map or the client's is old. Transactions have no `binding` to renew.
     const lacksKeyspace = error.code === 'CASSIO_NO_KEYSPACE' && operation.namesKeyspace
     const retry = lacksKeyspace && operation.binding === undefined ? 'askAnother' : usual
     const action = isRenewable || (lacksKeyspace && operation.binding) ? 'pause' : retry
@@ -555,7 +553,7 @@ export class Dispatcher implements PoolOwner {
     return (isOfBurst && isServing) || this.budget.spend()
   }
 
-  /** The connection was lost while a request was in flight on it. */
+  /** Handles an attempt whose connection was lost. */
   private lose(attempt: Attempt, error: CassioError, nowMs: number): void {
     const { operation, node, isSent } = attempt
     operation.end(attempt)
@@ -639,19 +637,15 @@ export class Dispatcher implements PoolOwner {
     return givesUp(attempt, connection, others, this.settings.attemptTimeoutMs, nowMs)
   }
 
-  /**
-   * Sends a slow read to another node as well. This costs nothing if the first node is silent, and
-   * a token of the retry budget otherwise.
-   */
+  /** Hedges a slow read on another node. Spends retry budget unless the first node is silent. */
   private wakeRead(operation: Operation, newest: Attempt, nowMs: number): void {
     const { connection, sentMs } = newest
     if (nowMs - sentMs < answerWaitMs(newest, this.settings.hedgeAfterMs)) return
     const isSilent = !connection.isResponsive(nowMs)
     connection.ping()
-    // Control calls may take long. They are sent to another node only if this one shows no sign of
-    // life.
+    // Control calls may take long, so they are hedged only if this node is silent.
     if (operation.body.type === MessageType.CALL && (!isSilent || operation.isOnce)) return
-    // A whole datacenter may be silent, so one more attempt is left for another.
+    // A whole datacenter may be silent, so allow one more attempt, in another datacenter.
     const attemptsMax = READ_ATTEMPTS_MAX + (this.datacenters === undefined ? 0 : 1)
     if (operation.target !== undefined || operation.outCount >= attemptsMax) return
     const node = this.chooseNode(operation, nowMs)

@@ -1,26 +1,23 @@
-/**
- * The lowest limit. A node that refuses with fewer calls in flight is overloaded for another
- * reason.
- */
+/** The lowest limit. A node that refuses with fewer calls in flight has other load. */
 const LIMIT_MIN = 16
-/** An answer within this time has hardly waited: nodes refuse only after twice as long. */
+/** An answer within this time has hardly queued: nodes refuse only after twice this wait. */
 const QUICK_MS = 250
-/** How much an answer raises the limit. After quick ones it doubles in a round trip. */
+/** How much an answer raises the limit. Quick answers double it in one round trip. */
 const GROWTH = { quick: 1, slow: 1 / 16 }
 /** The limit is lifted when it has held no call back for this long. */
 const LIMIT_MS = 1_000
 
 /**
- * How many calls an overloaded node takes from this client: the number that were in flight when it
- * last refused one. The client holds further calls back, because even refusals cost the node time.
- * Pure.
+ * Limits this client's calls in flight to an overloaded node. A refusal sets the limit to the
+ * number then in flight, and answers raise it. The client holds further calls back, because even
+ * refusals cost the node time. Pure.
  */
 export class NodeCapacity {
   private limit = Number.POSITIVE_INFINITY
   private reachedAtMs = 0
   private isQuick = true
 
-  /** @param inFlight The calls that the node still has. */
+  /** @param inFlight The calls still in flight to the node. */
   onRefused(inFlight: number, nowMs: number): void {
     this.limit = Math.max(LIMIT_MIN, inFlight)
     this.reachedAtMs = nowMs
@@ -43,8 +40,8 @@ export class NodeCapacity {
   }
 
   /**
-   * Whether the node can take the calls of another one. A slow node without a limit cannot: it has
-   * only not refused any yet.
+   * Whether the node can take over another node's calls. A slow node without a limit cannot: it
+   * merely has not refused any call yet.
    */
   hasSpare(inFlight: number, nowMs: number): boolean {
     if (this.isReached(inFlight, nowMs)) return false

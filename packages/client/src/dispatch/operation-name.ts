@@ -24,8 +24,9 @@ export interface OperationOutcome {
 }
 
 /**
- * Gives an atomic operation its name when it is first sent. The name contains a time at which the
- * operation had not begun, so that a node that gets it again can find out whether it was done.
+ * Gives an atomic operation its name, a unique `token`, when it is first sent. The name contains a
+ * time before the operation began, so that a node that gets a repeat can find out whether the
+ * operation was done.
  * @param momentMs The nodes' hybrid time, as far as the client knows it.
  * @param isRepeat Whether an earlier attempt may have been carried out.
  */
@@ -51,7 +52,7 @@ export function operationName(key: Buffer, token: StampText): string {
   return `${token}${key.toString('base64url')}`
 }
 
-/** @throws RangeError when `name` is not such a name. */
+/** @throws RangeError when `name` is not a result of `operationName`. */
 export function parseOperationName(name: string): {
   readonly key: Buffer
   readonly token: StampText

@@ -21,7 +21,7 @@ import { NOT_SLEEPING, type Sleeper } from './deadline-queue'
 import { lacksReplicas } from './retry-policy'
 import { Avoidance, type RoutableRequest } from './routing-policy'
 
-/** The error of a call names at most this many causes, the first ones. */
+/** A call's error lists at most this many causes. Later causes are dropped. */
 const CAUSES_MAX = 16
 
 /** One request of an operation to one node. */
@@ -44,21 +44,20 @@ export class Attempt implements OutgoingRequest {
   ) {}
 }
 
-/** Puts a request into a keyspace, whose id only the cluster map knows. */
+/** Binds a request to a keyspace, whose id is looked up in the cluster map for each attempt. */
 export interface Binding {
   /**
    * Prepares the operation for its next attempt.
-   * @returns false if it has to wait for a newer map, which was asked for.
+   * @returns false if the operation has to wait for a newer map, which is being fetched.
    * @throws CassioError CASSIO_NO_KEYSPACE, CASSIO_KEY_TOO_LARGE.
    */
   bind(operation: Operation, view: ClusterView): boolean
-  /** A node has refused the keyspace's id. */
+  /** Called when a node has refused the keyspace's id, so the client's map may be old. */
   doubt(): void
-  /** Whether it waits for the latest map. */
+  /** Whether the request waits for the latest map. */
   readonly isInDoubt: boolean
 }
 
-/** The caller's promise, and its signal. */
 export interface CallPromise {
   readonly resolve: (answer: unknown) => void
   readonly reject: (error: unknown) => void
@@ -80,11 +79,11 @@ const CHANGING: ReadonlySet<ControlMethod> = new Set([
   'lease-write',
   'lease-release',
 ])
-/** Calls that nodes recognise when they are sent again. Two attempts at a time would compete. */
+/** Atomic calls. Nodes recognise a repeat by its name, a unique id. Two attempts would compete. */
 const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
 /** Calls that a node holds until it has something to report. */
 const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
-/** The size that a control call is counted with. They are few and small. */
+/** The assumed size of a control call. Control calls are few and small. */
 const CALL_BYTES = 1024
 
 export function asksForMap(body: Body): boolean {
@@ -92,8 +91,8 @@ export function asksForMap(body: Body): boolean {
 }
 
 /**
- * One call of the API while it is in flight: what was asked for, its requests, and what the nodes
- * have answered so far. It only keeps this state; the dispatcher decides.
+ * One API call in flight: what was asked for, its requests, and what the nodes have answered so
+ * far. This class only keeps the state; the dispatcher decides.
  */
 export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> {
   wakeMs = NOT_SLEEPING.wakeMs
@@ -114,27 +113,22 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   mayBeApplied = false
   /** The last CASSIO_TIMEOUT answer, which says how many replicas have the write. */
   timeout: CassioError | undefined
-  /**
-   * The refusal to report when no node is left to ask: one that says replicas are missing if there
-   * was any, else the last.
-   */
+  /** The refusal to report when no node is left to ask. Missing replicas win over later ones. */
   refusal: CassioError | undefined
   /** Whether an attempt has had its full time since the last refusal. */
   hasFullAttempt = false
-  /**
-   * Whether it was made in a burst. It then waits for an overloaded cluster: see `BurstDetector`.
-   */
+  /** Whether the call is part of a burst (`BurstDetector`), and so waits out an overload. */
   isOfBurst = false
   /** Whether the call is held back because all nodes are at their capacity. */
   isHeldBack = false
-  /** The traced calls that it serves. */
+  /** The traced API calls that this operation serves. */
   traces: readonly CallTrace[] | undefined
   /** Both are set for a request in a keyspace; `keyspace` once the binding has found it. */
   binding: Binding | undefined
   keyspace: Keyspace | undefined
-  /** Whether it must stay in the client's current datacenter. */
+  /** Whether the operation must stay in the client's current datacenter. */
   isLocal = false
-  /** The level that is sent. A binding replaces `KEYSPACE_LEVEL` by that of the keyspace. */
+  /** The level that is sent. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */
   level: number
   private refusedBy: PoolNode[] | undefined
   private hasForgiven = false
@@ -177,7 +171,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     return this.body.type === MessageType.GET ? this.body.bytes : undefined
   }
 
-  /** The key by which its node is chosen, if there is one. */
+  /** The key by which the node is chosen, if there is one. */
   get routedKey(): Buffer | undefined {
     const { body } = this
     if (body.type === MessageType.CALL) return (body.params as { key?: Buffer } | null)?.key
@@ -188,48 +182,42 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     return this.body.type === MessageType.PUT
   }
 
-  /**
-   * Whether it is an atomic operation. These have a name, and take effect once however often they
-   * are sent.
-   */
+  /** Whether this is an atomic operation, which takes effect once however often it is sent. */
   get isSerial(): boolean {
     const { body } = this
     if (body.type !== MessageType.CALL) return false
     return NAMED.has(body.method)
   }
 
-  /**
-   * Whether two attempts must never be live at the same time: the next one is sent only when the
-   * earlier one can no longer begin.
-   */
+  /** Whether the next attempt must wait until the previous attempt can no longer begin. */
   get hasOneAttempt(): boolean {
     if (this.isWrite) return true
     const { body } = this
     return this.isSerial && (body as { params: Partial<SerialParams> }).params.command?.do !== 'get'
   }
 
-  /** Whether a node that received it may have written something. */
+  /** Whether a node that received the request may have written something. */
   get mayChange(): boolean {
     const { body } = this
     if (this.isWrite || this.isOnce) return true
     return body.type === MessageType.CALL && CHANGING.has(body.method)
   }
 
-  /** Whether nodes pass it on to the first live replica of its key. */
+  /** Whether nodes forward the request to the first live replica of its key. */
   get hasLeader(): boolean {
     const { body } = this
     if (body.type !== MessageType.CALL || body.method !== 'serial') return false
     return (body.params as { readonly command: { readonly do: string } }).command.do !== 'get'
   }
 
-  /** Whether it reads or changes one key, so that an overloaded node may refuse it. */
+  /** Whether the call reads or changes one key. An overloaded node may refuse such calls. */
   get takesTurn(): boolean {
     return this.body.type !== MessageType.CALL || this.body.method === 'serial'
   }
 
   /**
-   * Whether the call is held back when its node is at its capacity. An edit of a lock's line is
-   * not, or the client's other calls could cost it the lock.
+   * Whether the call is held back when its node is at its capacity. A lock's edits ('line') are
+   * not, or the client's other calls could make it lose the lock.
    */
   get yields(): boolean {
     const { body } = this
@@ -237,20 +225,17 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     return body.type !== MessageType.CALL || (body.params as SerialParams).command.do !== 'line'
   }
 
-  /** Whether a node may leave it unanswered for long without being slow. */
+  /** Whether a node may hold the request for a long time without counting as slow. */
   get isLongPoll(): boolean {
     return this.body.type === MessageType.CALL && LONG_POLLS.has(this.body.method)
   }
 
-  /**
-   * Whether it must not be sent again once a node may have carried it out, since it would take
-   * effect twice.
-   */
+  /** Whether the call is not idempotent: never resent once a node may have carried it out. */
   get isOnce(): boolean {
     return this.body.type === MessageType.CALL && this.body.isOnce === true
   }
 
-  /** Whether it has the id of a keyspace. Transactions have looked theirs up without a binding. */
+  /** Whether the request contains a keyspace id. Transactions resolve ids without a binding. */
   get namesKeyspace(): boolean {
     const { body } = this
     if (this.binding !== undefined) return true
@@ -265,15 +250,15 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     return asksForMap(this.body)
   }
 
-  /** Whether it makes sense only in a cluster that has formed. */
+  /** Whether the call must wait for a cluster map, that is, for a cluster that has formed. */
   get needsMap(): boolean {
     const { body } = this
     return body.type !== MessageType.CALL || (body.method !== 'map' && body.method !== 'status')
   }
 
   /**
-   * Whether it was refused because replicas are missing. Requests for the cluster map do not count:
-   * `MapRefresher` repeats them itself.
+   * Whether the call was refused because replicas are missing. Requests for the cluster map do not
+   * count: `MapRefresher` repeats them itself.
    */
   get isShortOfReplicas(): boolean {
     return this.needsMap && this.refusal !== undefined && lacksReplicas(this.refusal)
@@ -313,7 +298,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   refuse(node: PoolNode, error: CassioError): void {
-    // A refusal for missing replicas is kept: while there is one, all nodes are worth asking again.
+    // Keep a refusal for missing replicas: it means that all nodes are worth asking again.
     if (this.refusedBy === undefined || !this.isShortOfReplicas) this.refusal = error
     this.hasFullAttempt = false
     this.refusedBy ??= []
@@ -322,7 +307,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
 
   /**
    * Forgets all refusals, so that every node may be asked once more.
-   * @returns false when this was done before.
+   * @returns false, and does nothing, on any call after the first.
    */
   forgive(): boolean {
     if (this.hasForgiven) return false
@@ -333,10 +318,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     return true
   }
 
-  /**
-   * Allows the call to be sent again to nodes that refused it, but keeps the refusal, which is
-   * reported if time runs out.
-   */
+  /** Lets nodes that refused be asked again. `refusal` is kept, to report at the deadline. */
   askAllAgain(): void {
     this.refusedBy = undefined
   }

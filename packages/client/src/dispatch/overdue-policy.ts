@@ -1,33 +1,33 @@
 import { ATTEMPT_GRACE_MS } from './retry-policy'
 
 /**
- * Decides whether to go on waiting for a write or an atomic operation whose attempt is past its
+ * Decides whether to keep waiting for a write or an atomic operation whose attempt is past its
  * deadline. Pure.
  *
- * The attempt may be given up at any time from then on. But its outcome is then unknown, and the
- * repeated write is an atomic operation, which costs the cluster many times as much. That pays off
- * only if another node does better. So a node that is merely slow keeps the attempt, and so does
- * any node while the others are in the same trouble. Its answer then says that the write is done,
- * or that it was never begun and can be sent like a new one.
+ * The attempt may be given up at any time after its deadline. But its outcome is then unknown, so
+ * the repeat must run as an atomic operation, which costs the cluster many times as much. That pays
+ * off only if another node does better. So the client keeps waiting for a node that is merely slow,
+ * and for any node while the others are in the same trouble. The node's answer then says that the
+ * write is done, or that it was never begun and can be sent like a new write.
  */
 
-/** What a connection has shown of its node. Times are by this process's monotonic clock. */
+/** What a connection has observed about its node. Times are by this process's monotonic clock. */
 export interface NodeHealth {
   /** False if the node owes an answer and has sent nothing lately. */
   isResponsive(nowMs: number): boolean
-  /** When its last bytes arrived. */
+  /** When the node's last bytes arrived. */
   readonly receivedMs: number
   /**
-   * It has read what was sent before this time, and its timers have run since. It takes two PINGs
-   * to show that: a busy node answers one before the timers that are due.
+   * The node has read everything sent before this time, and its timers have run since. Showing that
+   * takes two PINGs, because a busy node answers the first before it runs due timers.
    */
   readonly caughtUpMs: number
-  /** When it last acknowledged a write, and when that write had been sent. */
+  /** When the node last acknowledged a write, and when that write had been sent. */
   readonly wroteMs: number
   readonly wroteSentMs: number
-  /** How many writes it has reported as overdue, and not answered yet. */
+  /** How many writes the node has reported as overdue, and not answered yet. */
   readonly overdue: number
-  /** When it last ended a silence, or answered an overdue write. */
+  /** When the node last ended a silence, or answered an overdue write. */
   readonly recoveredMs: number
 }
 
@@ -43,8 +43,8 @@ export interface OverdueAttempt {
 /**
  * Whether to give the attempt up. Sets its `silentAloneSinceMs`.
  * @param others The other nodes that could get the write.
- * @param steadyMs After a stall nodes come back one after the other. One counts as better only when
- *   it has been healthy for this long.
+ * @param steadyMs How long another node must have been healthy to count as better. After a stall,
+ * nodes come back one after the other.
  */
 export function givesUp(
   attempt: OverdueAttempt,
@@ -66,7 +66,7 @@ export function givesUp(
   }
   // A node answers every request by its deadline, so the request or its answer was lost.
   if (!attempt.isOverdue) return own.caughtUpMs >= attempt.deadlineMs + ATTEMPT_GRACE_MS
-  // A slow node acknowledges writes in their order. If later ones overtake, this one is stuck.
+  // A slow node acknowledges writes in order. If later writes overtake this one, it is stuck.
   const isOvertaken = own.wroteSentMs > (attempt.sentMs + attempt.deadlineMs) / 2
   const isSlow = nowMs - own.wroteMs < steadyMs && !isOvertaken
   return !isSlow && others.some(isHealthy)

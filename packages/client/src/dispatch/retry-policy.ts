@@ -5,7 +5,7 @@ import { type CassioError, type ErrorCode, isOfKind, isUnanswered } from '@cassi
  * Decides when a request is sent again, and how often. Pure.
  *
  * A budget keeps retries from feeding an overload: each hedge or retry costs one token, and each
- * call that is sent earns a tenth. Only leaving a silent node is free.
+ * call that is sent earns a tenth of a token. Retrying because a node is silent is free.
  */
 
 /**
@@ -15,35 +15,32 @@ import { type CassioError, type ErrorCode, isOfKind, isUnanswered } from '@cassi
 export const ATTEMPT_GRACE_MS = 20
 /** With less time left than this, nothing is sent again. */
 export const ATTEMPT_MIN_MS = 5
-/** How many hedges and retries a client may make before it has earned any. */
+/** The retry budget's initial and largest number of tokens. */
 export const RETRY_TOKENS = 100
 /** How many nodes may work on one read at the same time. */
 export const READ_ATTEMPTS_MAX = 3
 /** An answer is late after this many times the usual latency. */
 const HEDGE_LATENCIES = 4
 const ATTEMPT_LATENCIES = 10
-/**
- * This many bytes need no extra time to travel. For the rest a link is assumed to carry at least 1
- * MB a second.
- */
+/** Up to this many bytes get no extra travel time. Further bytes are assumed to move at 1 MB/s. */
 const QUICK_BYTES = 64 * 1024
 const LINK_BYTES_PER_MS = 1_000
-/** How much the newest answer counts in the usual latency. */
+/** The weight of the newest answer in the moving average of latency. */
 const LATENCY_WEIGHT = 0.125
 const PAUSE_MIN_MS = 10
 const PAUSE_MAX_MS = 500
 
 /**
- * How long to wait, once, when every node says that its clock may be wrong. Nodes on one machine
- * whose clock was set, or which was suspended, say so until they have compared their clocks.
+ * How long to wait, once, when every node says that its clock may be wrong. Nodes that share a
+ * machine all say so after its clock was set or it was suspended, until they have compared clocks.
  */
 export const CLOCKS_SETTLE_MS = 500
 
 /** A cluster that has answered nothing for this long is stalled, not overloaded. */
 export const STALL_MS = 250
-/** Calls of a burst are repeated for free while the cluster has answered within this time. */
+/** Retries in a burst cost no budget if the cluster has answered any call within this time. */
 export const SERVING_MS = 1_000
-/** A call may wait in a crowded window for this share of its time, and at least this long. */
+/** A call may queue behind a backlog for this share of its timeout, at least `WINDOW_MIN_MS`. */
 const WINDOW_SHARE = 1 / 10
 const WINDOW_MIN_MS = 250
 
@@ -51,21 +48,21 @@ const WINDOW_MIN_MS = 250
 export type FaultAction =
   /** Reject the call. */
   | 'fail'
-  /** Ask a node that has not refused it yet, and reject the call when all have. */
+  /** Ask a node that has not refused the call yet; reject the call when all nodes have. */
   | 'askAnother'
   /** Wait a little, then ask again, preferably another node. */
   | 'pause'
   /** Like `pause`, if the budget allows it. */
   | 'pauseIfBudget'
-  /** Send it again: the attempt's time was too short, or its replicas too slow. */
+  /** Send the request again: the attempt's time was too short, or its replicas too slow. */
   | 'repeat'
   /** Fetch the cluster map first. */
   | 'refreshMap'
 
 /**
- * Whether a call failed only because replicas were away, so that it is worth repeating until its
- * time is up. If an error has no causes, such as that of a read-only node, repeating the call would
- * not help.
+ * Whether a call failed only because replicas did not answer, so that it is worth repeating until
+ * its deadline. An error without causes, such as a read-only node's, does not count: repeating the
+ * call would not help.
  */
 export function lacksReplicas({ code, causes }: Pick<CassioError, 'code' | 'causes'>): boolean {
   const isShort = isOfKind(code, 'replicas')
@@ -76,7 +73,7 @@ export function lacksReplicas({ code, causes }: Pick<CassioError, 'code' | 'caus
 export function actionAfter(code: ErrorCode, isOnce = false): FaultAction {
   switch (code) {
     case 'CASSIO_UNAVAILABLE':
-    // Only that node's clock may be wrong.
+    // Another node's clock may be right.
     case 'CASSIO_STAMP_AHEAD':
       return 'askAnother'
     case 'CASSIO_OVERLOADED':
@@ -134,7 +131,7 @@ export function pauseLength(round: number, unit: number): number {
   return jitteredBackoffMs(round, PAUSE_MIN_MS, PAUSE_MAX_MS, unit)
 }
 
-/** How long a call may wait in a crowded window before it is refused. */
+/** How long a call may queue behind a backlog in `Admission` before it is refused. */
 export function windowWaitMsMax(timeoutMs: number): number {
   return Math.max(WINDOW_MIN_MS, timeoutMs * WINDOW_SHARE)
 }
@@ -158,10 +155,7 @@ export class RetryBudget {
     this.tokens = Math.min(this.burst, this.tokens + this.share)
   }
 
-  /**
-   * Takes a token.
-   * @returns whether there was one.
-   */
+  /** Takes a token, and returns whether there was one. */
   spend(): boolean {
     if (this.tokens < 1) return false
     this.tokens -= 1

@@ -10,9 +10,9 @@ type Routes = (readonly PoolNode[] | undefined)[]
  * datacenter changes.
  */
 export class RouteTable {
-  /** Those of keyspace 0, by position. */
+  /** The default keyspace's routes, by partition. */
   private routes: Routes = []
-  /** Those of other keyspaces, by their factor. */
+  /** Other keyspaces' routes, by replication factor and then by partition within the keyspace. */
   private byFactor: (Routes | undefined)[] = []
   private currentView: ClusterView | undefined
 
@@ -33,7 +33,7 @@ export class RouteTable {
     this.byFactor = []
   }
 
-  /** @param hash -1 for all connected nodes. These are also returned before there is a map. */
+  /** The key's replicas. With `hash` -1, or before there is a map: all nodes of `pool.near`. */
   nodesFor(hash: number, keyspace: Replication | undefined): readonly PoolNode[] {
     const view = this.currentView
     if (view === undefined || hash < 0) return this.pool.near

@@ -3,14 +3,13 @@
  * nodes it should avoid.
  */
 
-/** A node as the routing sees it. */
 export interface Routable {
   readonly isReady: boolean
-  /** How many requests were given to it and not yet answered. */
+  /** How many requests the node was given and has not answered yet. */
   readonly inFlight: number
   /** False if the node owes an answer and has sent nothing lately. */
   isResponsive(nowMs: number): boolean
-  /** Whether a message of this size still fits in its send buffer. */
+  /** Whether a message of this size still fits in the node's send buffer. */
   canBuffer(bytes: number): boolean
 }
 
@@ -21,8 +20,8 @@ export type Avoidance = (typeof Avoidance)[keyof typeof Avoidance]
 export interface RoutableRequest<T> {
   readonly bytes: number
   /**
-   * `some` for the node that failed this request last; `never` for one that is working on it or has
-   * refused it.
+   * `some` for the node that failed this request last; `never` for a node that is working on the
+   * request or has refused it.
    */
   reluctance(node: T): Avoidance
 }
@@ -77,10 +76,10 @@ function rank<T extends Routable>(node: T, request: RoutableRequest<T>, nowMs: n
   return reluctance + (node.isResponsive(nowMs) ? 0 : 2)
 }
 
-/** A node takes 256 calls on a connection. Half of them are left to requests that have no choice. */
+/** Half of a node's 256 calls per connection. The rest is left to requests without a choice. */
 const PREFERRED_IN_FLIGHT_MAX = 128
 
-/** Whether nothing speaks against asking this node. */
+/** Whether the node is ready, responsive, not too busy, and not avoided by this request. */
 export function isFirstRate<T extends Routable>(
   node: T,
   request: RoutableRequest<T>,

@@ -11,9 +11,10 @@ export function answerWaitMs({ operation, connection }: Attempt, hedgeAfterMs: n
 }
 
 /**
- * When to check a call next. A call without a request in flight: when it may be sent again. A read:
- * each time that its newest node has been slow. A write: when its node has been slow, and at each
- * tick once its attempt's time is up. All of them: when their time is up.
+ * When to check a call next. Every call is checked at its deadline, and before that:
+ * - a call without a request in flight, when it may be sent again;
+ * - a read, each time that its latest node has been slow;
+ * - a write, when its node has been slow, and at each tick after its attempt's deadline.
  */
 export function nextWakeMs(operation: Operation, hedgeAfterMs: number, nowMs: number): number {
   const { newest, deadlineMs, resumeMs, hasOneAttempt } = operation
@@ -22,8 +23,7 @@ export function nextWakeMs(operation: Operation, hedgeAfterMs: number, nowMs: nu
   if (!newest.isSent) return endMs
   const waitMs = answerWaitMs(newest, hedgeAfterMs)
   const slowAtMs = newest.sentMs + waitMs
-  // One ping shows that the node has the long poll. Further ones would cost it 20 wake-ups a
-  // second.
+  // One ping shows that the node has the long poll. More would wake it 20 times a second.
   if (operation.isLongPoll && slowAtMs <= nowMs) return endMs
   if (!hasOneAttempt) return Math.min(endMs, slowAtMs > nowMs ? slowAtMs : nowMs + waitMs)
   const attemptEndMs = Math.max(newest.deadlineMs + ATTEMPT_GRACE_MS, nowMs + 1)

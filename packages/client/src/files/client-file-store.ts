@@ -3,11 +3,10 @@ import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/file
 import type { ClientPorts } from '../options'
 import type { KeyCalls } from '../prefixed-client'
 
-/** What files need from the client's session. */
 export interface FileSession {
   readonly ports: ClientPorts
   /**
-   * The size of a value that all connected nodes accept.
+   * A value size that all connected nodes accept, at most 1 MiB.
    * @throws CassioError before `connect`.
    */
   readonly valueBytesMax: number
@@ -17,7 +16,7 @@ const LEVELS = Object.freeze({ one: 'ONE', most: 'QUORUM', all: 'ALL' } as const
 
 /** Lets the `files` package store its records as keys of the cluster, through a client. */
 export class ClientFileStore implements FileStore {
-  /** Once it has fired, failed calls are not repeated. */
+  /** Once this signal has fired, failed calls are not repeated. */
   signal: AbortSignal | undefined
 
   constructor(

@@ -142,7 +142,7 @@ export class ClientFiles {
       return infoOf({ sha256, record })
     } catch (error) {
       store.signal = undefined
-      // An upload that filled the disks must not keep its parts there for a day.
+      // Remove the parts of an upload that filled the disks now, rather than after a day.
       await abandonUpload(
         writer,
         id !== undefined && !areReplicasFull(error),
@@ -236,8 +236,8 @@ interface PutSettings {
 }
 
 /**
- * Ends an interrupted upload. A named one keeps its parts, so that it can be continued; otherwise
- * they are removed. If that fails, the nodes remove them after a day.
+ * Ends an interrupted upload. A named upload keeps its parts, so that it can be continued;
+ * otherwise they are removed. If that fails, the nodes remove them after a day.
  */
 async function abandonUpload(
   writer: FileWriter,
@@ -249,8 +249,8 @@ async function abandonUpload(
 }
 
 /**
- * The parts of a source. The first one is requested at once, even if other work comes first: a
- * stream that fails before it has a listener would end the process.
+ * The parts of a source. The first part is requested immediately, before any other work: a stream
+ * that fails before it has a listener would end the process.
  */
 class SourceParts implements AsyncIterable<Buffer> {
   private readonly parts: AsyncGenerator<Buffer, void>

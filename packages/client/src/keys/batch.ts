@@ -1,16 +1,14 @@
 import { forEachLimited } from '@cassiopeia/env'
 import { CassioError, type NodeCause } from '@cassiopeia/protocol'
 
-/** The result of one item. */
 type Settled<T> = { readonly value: T } | { readonly error: unknown }
 
-/** Limits on how much of a batch is in flight. */
 export interface BatchLimits {
   /** How many calls may be in flight. */
   readonly window: number
   /**
-   * Whether further calls would only wait because those in flight are large. They are not begun
-   * then, so that their time limit does not run yet.
+   * Whether further calls would only queue, because too many bytes are in flight. The batch does
+   * not begin them then, so that their timeouts do not start yet.
    */
   isFull(): boolean
 }

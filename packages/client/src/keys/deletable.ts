@@ -8,17 +8,17 @@ import {
 } from '@cassiopeia/protocol'
 import type { Replication } from '../connection/cluster-view'
 
-/** The level at which keys are found and deleted: one that sees all that a quorum has. */
+/** The level at which keys are found and deleted: high enough to see every quorum write. */
 export function deletionLevel(asked: ConsistencyCode, keyspace: Replication): ConsistencyCode {
   if (asked === ConsistencyLevel.LOCAL_ONE) return ConsistencyLevel.LOCAL_QUORUM
   if (keyspace.scheme === undefined) return atLeastQuorum(asked, keyspace.replicationFactor)
-  // ONE, TWO and THREE may ask no replica of the home.
+  // ONE, TWO and THREE might ask no replica in the home datacenters, where QUORUM is decided.
   return asked < ConsistencyLevel.QUORUM ? ConsistencyLevel.QUORUM : asked
 }
 
 /**
- * Refuses to delete a prefix before anything is deleted, if the user can see a key in it that it
- * may not delete. It scans only the parts that the user may read and not write.
+ * Checks, before a prefix is deleted, that the user may delete every key in it that the user can
+ * see. Scans only the ranges that the user may read but not write.
  * @param keysOf Scans the keys with a prefix.
  * @throws CassioError CASSIO_FORBIDDEN.
  */

@@ -65,7 +65,7 @@ const NAMES: ReadonlySet<string> = new Set<keyof ItemsOptions>([
 ])
 
 /**
- * Reads the pages of a collection. It sends no request before the first one is asked for.
+ * Reads the pages of a collection. It sends no request before the first page is asked for.
  * @throws TypeError or RangeError for wrong options.
  */
 export function readPages<Item>(

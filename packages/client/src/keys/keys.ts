@@ -19,7 +19,7 @@ export function encodeKey(key: Key): Buffer {
 }
 
 /**
- * Encodes a prefix or a bound of a range. Unlike a key it may be empty: the empty one is below
+ * Encodes a prefix or a bound of a range. Unlike a key it may be empty: the empty bound is below
  * every key, and every key begins with it.
  */
 export function encodeBound(bound: Key, name = 'prefix'): Buffer {
@@ -41,9 +41,7 @@ function describe(value: unknown): string {
   return value === null ? 'null' : typeof value
 }
 
-/**
- * @throws CassioError CASSIO_INVALID when the bytes are not UTF-8: the text would name another key.
- */
+/** @throws CassioError CASSIO_INVALID unless the bytes are UTF-8: lossy text names another key. */
 export function decodeTextKey(bytes: Buffer): string {
   const text = bytes.toString('utf8')
   if (!text.includes('\ufffd') || isUtf8(bytes)) return text

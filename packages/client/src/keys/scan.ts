@@ -40,15 +40,14 @@ export interface ScanEntry<T = unknown, K = string> extends Entry<T> {
   /** The key: text, or a Buffer with `keyEncoding: 'buffer'`. */
   readonly key: K
   /**
-   * CASSIO_CORRUPT when the value cannot be decoded, CASSIO_VALUE_TOO_LARGE with `collection`.
-   * `value` is undefined then, and the scan goes on.
+   * CASSIO_CORRUPT if the value cannot be decoded, CASSIO_VALUE_TOO_LARGE if `collection` is set.
+   * `value` is undefined then, and the scan continues.
    */
   readonly error?: CassioError
   /** Set if the value is a collection above 4 MiB. Read it with `client.items`. */
   readonly collection?: CollectionInfo
 }
 
-/** Fetches one page. */
 export type FetchPage = (params: ScanParams) => Promise<unknown>
 
 /** Makes an item from the cell at `cells[at]`. It must copy what it keeps: the buffer is shared. */
@@ -247,10 +246,7 @@ function readPage(result: unknown, params: ScanParams): PackedScanPage {
   return { cells, next: { partition, afterKey: Buffer.from(afterKey) } }
 }
 
-/**
- * Packs the cells of a node of an earlier release. Such a node ignores `from` and `to`, so they are
- * applied here.
- */
+/** Packs a page from an older node. Such a node ignores `from` and `to`, so they apply here. */
 function packCellList(cells: readonly unknown[], params: ScanParams): Buffer {
   const span = spanOf(params)
   const packer = new CellPacker()
@@ -275,7 +271,6 @@ function damaged(why: string): CassioError {
   return protocolError(`a page of the scan is damaged: ${why}`)
 }
 
-/** The parts of the client that a scan needs. */
 export interface ScanCaller {
   readonly readLevel: number
   partitionOf(key: Buffer): number

@@ -65,7 +65,7 @@ export class StagedCollection {
     if (!(page instanceof StoredValue) || page.kind !== 'dataType') {
       throw new TypeError("a page is a StoredValue of the kind 'dataType'")
     }
-    // A node would end the connection at a larger frame.
+    // A node would close the connection on receiving a larger frame.
     checkSizes(this.key, page.bytes, ValueKind.dataType, this.caller.session.valueBytesMax)
     const answer = await this.send({ do: 'append', number: this.added, page: page.bytes }, options)
     this.generation = Buffer.from(answer.generation!)

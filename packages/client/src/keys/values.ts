@@ -70,7 +70,7 @@ function buildCell(
   { ttlMs, expiresAtMs, stamp }: CellOptions,
 ): Buffer {
   const cell = Buffer.allocUnsafe(cellBytes(key.length, value.length))
-  // The flag of an absolute expiry without an expiry means never.
+  // 'Never expires' is encoded as `ABSOLUTE_EXPIRY_FLAG` without `CellFlag.expires`.
   const isNever = ttlMs === Number.POSITIVE_INFINITY
   const expiry = isNever ? undefined : (ttlMs ?? expiresAtMs)
   const expiresFlag = expiry === undefined ? 0 : CellFlag.expires
@@ -82,10 +82,7 @@ function buildCell(
   return cell
 }
 
-/**
- * How many bytes of values a node accepts in this request: more for a hash, list, set, sorted set
- * or stream than for other values.
- */
+/** The node's size limit for this request's value. Redis data types have a higher limit. */
 export function valueBytesMaxOf(
   body: Body,
   node: { readonly maxValueBytes: number; readonly dataTypeBytesMax: number },

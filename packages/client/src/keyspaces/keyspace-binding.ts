@@ -19,21 +19,22 @@ import { cellInKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 /**
  * Finds the id for a keyspace's name each time that a request is dispatched.
  *
- * The client's map may be old. So if it lacks the name, or a node refuses the id, the request waits
- * for the latest map. Only that one can make it fail.
+ * The client's map may be old. So if the map lacks the name, or a node refuses the id, the request
+ * waits for the latest map. The request fails only if that map lacks the keyspace too.
  *
- * A name may have a new id by then. The request follows it, unless an earlier attempt may have been
- * applied: it would then take effect in two keyspaces, and its name would not prevent that.
+ * If the keyspace was dropped and created again, its name has a new id. The request uses the new
+ * id, unless an earlier attempt may have been applied: the request could then take effect in both
+ * keyspaces, and nodes would not recognise the repeat.
  */
 export class KeyspaceBinding implements Binding {
   /** The id under which the request was last prepared. */
   id: number | undefined
-  /** The round of `MapRefresher` that the request waits for; 0 while it has had no doubt. */
+  /** The value of `maps.latestDone` that the request waits for; 0 if it has never had to wait. */
   private round = 0
   /** The request without the keyspace. */
   private readonly plain: Body
 
-  /** @param requiredId The only id that it may use, because earlier requests have used it. */
+  /** @param requiredId The only id that the request may use, because related requests used it. */
   constructor(
     private readonly name: string,
     private readonly requiredId: number | undefined,
@@ -74,7 +75,7 @@ export class KeyspaceBinding implements Binding {
     if (plain.type === MessageType.CALL) {
       const params = plain.params as { readonly key?: Buffer; readonly level?: string }
       const changed = KEYED_CALLS[plain.method]!.enter(params as never, keyspace, partitionBits)
-      // They are changed in place, so that an operation keeps its name.
+      // Change the params in place, so that an atomic operation keeps its `token`.
       const { params: sent } = operation.body as typeof plain
       const levels = hasLevelParam(plain) && { level: params.level ?? level }
       Object.assign(sent as object, changed, levels)
@@ -89,7 +90,7 @@ export class KeyspaceBinding implements Binding {
   }
 }
 
-/** The hash that decides a key's position. @param key Without its keyspace. */
+/** The hash that chooses a key's partition. @param key Without its keyspace prefix. */
 export function routingHash(id: number, key: Buffer): number {
   const tag = hasHashTags(id) ? hashTagOf(key) : undefined
   return keyHash(key, tag?.from ?? 0, tag?.to ?? key.length)

@@ -8,9 +8,9 @@ import type { Submission } from '../dispatch/dispatcher'
 import { KeyspaceBinding, routingHash } from './keyspace-binding'
 import { cellsWithoutKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 
-/** Sends requests about the keys of one keyspace. Its users see the keys without the keyspace. */
+/** Sends requests for one keyspace. Callers see keys without the keyspace prefix. */
 export class KeyspaceCaller extends Caller {
-  /** @param pinnedId The only id that it uses. Default: that of the first request that succeeds. */
+  /** @param pinnedId If pinned, the only keyspace id to use. Default: the first that succeeds. */
   constructor(
     private readonly base: Caller,
     private readonly name: string,
@@ -38,7 +38,7 @@ export class KeyspaceCaller extends Caller {
   override locate(key: Buffer): KeyLocation {
     const { session } = this
     const view = session.view()
-    // The next call finds a keyspace that is newer than the map.
+    // The keyspace may be newer than the map. Fetch the map, so that the next call finds it.
     if (view.keyspace(this.name) === undefined && !session.isClosed) session.maps().askLatest()
     const keyspace = keyspaceByName(view.map, this.name)!
     return view.locate(wholeKey(keyspace.id, key), routingHash(keyspace.id, key), keyspace)
@@ -68,8 +68,8 @@ export class KeyspaceCaller extends Caller {
 }
 
 /**
- * A binding changes the parameters in place, and callers make the next page's from them. Only the
- * caller of an atomic operation must see the change: its errors name the key with its keyspace.
+ * Copies the params, because a binding changes them in place and callers reuse them for the next
+ * page. An atomic operation's caller must see the change: its errors name the full key.
  */
 function withOwnParams(body: Body): Body {
   if (body.type !== MessageType.CALL || body.method === 'serial') return body

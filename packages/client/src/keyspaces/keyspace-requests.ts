@@ -22,14 +22,14 @@ import {
 import { protocolError } from '../dispatch/answers'
 
 /**
- * Puts the keys of a request into a keyspace, and takes those of its answer out again. Pure. The
- * rest of the SDK sees a keyspace's keys without their first 18 bytes.
+ * Adds a keyspace's 18-byte prefix to the keys of a request, and removes it from the keys of the
+ * answer. The rest of the SDK sees keys without that prefix. Pure.
  */
 
 type Params = Readonly<Record<string, unknown>>
 
 interface KeyedCall {
-  /** Returns the parameters that differ in the keyspace. */
+  /** Returns the parameters that must be replaced to address the keyspace. */
   enter(params: never, keyspace: Keyspace, partitionBits: number): Params
   leave?(answer: never): unknown
 }
@@ -71,7 +71,7 @@ export const KEYED_CALLS: Readonly<Partial<Record<ControlMethod, KeyedCall>>> = 
   },
 })
 
-/** @throws CassioError CASSIO_KEY_TOO_LARGE. */
+/** Adds the keyspace's prefix. @throws CassioError CASSIO_KEY_TOO_LARGE. */
 export function wholeKey(id: number, key: Buffer): Buffer {
   checkKeyLength(key.length)
   return inKeyspace(id, key)
@@ -89,8 +89,7 @@ export function cellInKeyspace(id: number, cell: Buffer): Buffer {
 }
 
 /**
- * Removes the keyspace from the keys of packed cells.
- * @returns a new buffer.
+ * Returns a copy of packed cells without the keyspace prefix in their keys.
  * @throws CassioError CASSIO_PROTOCOL if the cells are damaged.
  */
 export function cellsWithoutKeyspace(cells: Buffer): Buffer {
@@ -128,7 +127,7 @@ function enterScan({ prefix, from, to, afterKey }: ScanParams, { id }: Keyspace)
   }
 }
 
-/** A scan that begins after a key has partition 0 until the keyspace is known. */
+/** Computes the partition of `afterKey`, which was left at 0 until the keyspace was known. */
 function enterScanByPartition(params: ScanParams, keyspace: Keyspace, bits: number): Params {
   const entered = enterScan(params, keyspace)
   if (params.partition !== 0 || params.afterKey === undefined) return entered

@@ -18,7 +18,7 @@ const WHOLE: LeaseScope = { namePrefix: '', wholeKey: (key) => key }
 const TAKE_NAMES = new Set(['ttlMs', 'onLost', 'retake', 'onRetaken', 'onProblem'])
 const LIST_NAMES = new Set(['prefix', 'timeoutMs', 'signal'])
 
-/** Takes and lists leases, and knows those that one client holds. */
+/** Takes and lists leases, and tracks the leases that one client holds. */
 export class ClientLeases {
   constructor(
     private readonly caller: Caller,
@@ -27,7 +27,7 @@ export class ClientLeases {
     private readonly held = new Set<HeldLease | RetakingLease>(),
   ) {}
 
-  /** Returns the leases of another keyspace. `releaseAll` of either releases those of both. */
+  /** Returns an instance for another keyspace. `releaseAll` on either releases all leases. */
   through(caller: Caller): ClientLeases {
     return new ClientLeases(caller, this.timeoutMs, this.held)
   }

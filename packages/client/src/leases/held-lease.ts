@@ -31,13 +31,13 @@ export interface HeldLeaseSettings extends LeaseSessionParams {
   readonly onOver: (lease: HeldLease) => void
 }
 
-/** A call's time limit grows by the client's `timeoutMs` for every 80 writes. */
+/** A call gets one more `timeoutMs` of time for every this many writes. */
 const WRITES_PER_TIMEOUT = 80
 
 /**
- * One session of a lease. When it may be lost, it stops its heartbeats but does not release the
- * lease: the cluster may be the one at fault, and the keys should stay until the program has taken
- * it again.
+ * One session of a lease: from taking the name until release or loss. When the lease may be lost,
+ * the session stops its heartbeats but does not release the lease: the cluster may be at fault, and
+ * the keys should stay until the program has taken the lease again.
  */
 export class HeldLease implements Lease {
   readonly name: string

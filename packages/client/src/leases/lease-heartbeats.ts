@@ -17,9 +17,9 @@ const BEATS = 3
 /** An unanswered heartbeat is repeated after a tenth of `ttlMs`, or after this time if less. */
 const RETRY_MS_MAX = 1_000
 /**
- * Heartbeats are sent at multiples of this time on the wall clock. So those of all hosts arrive
- * together, and a node stores them with few messages and syncs. A wrong clock costs only that
- * saving.
+ * Heartbeats are sent at multiples of this time on the wall clock. So the heartbeats of all hosts
+ * arrive together, and a node stores them with few messages and syncs. A wrong clock only loses
+ * that saving.
  */
 const GRID_MS = 500
 /** A heartbeat may be sent this much later to reach the next multiple, since timers are inexact. */
@@ -31,9 +31,9 @@ export function isLeaseGone(code: ErrorCode): boolean {
 }
 
 /**
- * Keeps a lease alive, and finds out by the monotonic clock when it may be lost. No keeper ends the
- * lease until `ttlMs` after an acknowledged heartbeat was sent. An acknowledgement that arrives
- * after that time does not help: a keeper may have decided in between.
+ * Keeps a lease alive, and finds out by the monotonic clock when it may be lost. No node expires
+ * the lease until `ttlMs` after an acknowledged heartbeat was sent. An acknowledgement that arrives
+ * after that time does not help: a node may have decided to expire the lease in between.
  */
 export class LeaseHeartbeats {
   private safeUntilMs = Number.POSITIVE_INFINITY
@@ -75,7 +75,7 @@ export class LeaseHeartbeats {
     this.beatAt(pauseMs < 2 * GRID_MS ? sentMs + pauseMs : this.onGrid(sentMs + pauseMs))
   }
 
-  /** Moves a time of the monotonic clock back to the grid. */
+  /** Moves a monotonic time back to the nearest multiple of `GRID_MS` on the wall clock. */
   private onGrid(atMs: number): number {
     const { clock } = this.ports
     const latestMs = atMs + GRID_SLACK_MS
@@ -98,7 +98,7 @@ export class LeaseHeartbeats {
     this.beatTimer = timers.after(Math.max(0, atMs - clock.monotonicMs()), () => void this.beat())
   }
 
-  /** Heartbeats overlap, so that a node that does not answer holds up only one of them. */
+  /** Heartbeats overlap, so that a silent node delays only one heartbeat. */
   private async beat(): Promise<void> {
     const { ttlMs, owner } = this
     this.check()

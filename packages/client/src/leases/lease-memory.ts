@@ -3,20 +3,21 @@ import type { LeaseWrite } from './lease-writes'
 
 /** The latest write of one key. */
 export interface RememberedWrite extends LeaseWrite {
-  /** The fence of the session in which the program made it; undefined if the lease was lost. */
+  /** The fence of the session in which the write was made; undefined if the lease was lost. */
   readonly madeUnder: bigint | undefined
-  /** The fence of the last session that has stored it. */
+  /** The fence of the last session that has stored the write. */
   storedUnder: bigint | undefined
   isInFlight: boolean
-  /** The write that counts again if this one is refused. */
+  /** The key's previous write, which becomes the latest again if this write is refused. */
   earlier: RememberedWrite | undefined
 }
 
-/** The keys of a full lease, and as many deletes that the cluster has not confirmed. */
+/** Room for the keys of a full lease, and for as many unconfirmed deletes. */
 const REMEMBERED_MAX = 2 * LEASE_KEYS_MAX
 
 /**
- * The latest write of each key of a lease that takes itself again. Pure.
+ * Remembers the latest write of each key, so that a `RetakingLease` can write its keys again after
+ * a loss. A session is one period of holding the lease, identified by its fence. Pure.
  *
  * A write counts from the moment of the call, even if it fails, unless the cluster refuses it. So a
  * key that the program has deleted during an outage is not written again.
@@ -48,7 +49,7 @@ export class LeaseMemory {
     return [...this.latest.values()].filter(({ storedUnder }) => storedUnder !== fence)
   }
 
-  /** Whether this or another write of its key is remembered. */
+  /** Whether any write of this write's key is remembered. */
   has(write: LeaseWrite): boolean {
     return this.latest.has(nameOf(write))
   }
@@ -63,12 +64,13 @@ export class LeaseMemory {
     write.earlier = undefined
     if (write.value === null) this.forget(write)
     if (write.value === null || !latest?.value || latest.storedUnder !== undefined) return
-    // Within a session the answers come in order, so no delete in between is stored yet.
+    // Make `write` the fallback of the key's newer write, unless a delete lies between them. A
+    // session's answers come in order, so such a delete is not stored yet and is still `earlier`.
     const isInOrder = latest.madeUnder === write.madeUnder && latest.earlier?.value !== null
     if (isInOrder) latest.earlier = write
   }
 
-  /** The cluster will never take this write, so the one before it counts again. */
+  /** The cluster will never accept this write, so the key's previous write counts again. */
   onRefused(write: RememberedWrite): void {
     if (write.earlier === undefined) this.forget(write)
     else if (this.isLatest(write)) this.latest.set(nameOf(write), write.earlier)

@@ -18,16 +18,16 @@ import type { LeaseWrite } from './lease-writes'
 export type SessionsSettings = Omit<HeldLeaseSettings, 'fence' | 'takenMs' | 'firstFence'>
 
 /**
- * The shares of `ttlMs` that the first, second and third take may last without being repeated. The
- * later ones leave one interval of heartbeats, because on a long link every take is slow.
+ * The first, second and third take are repeated if they last longer than these shares of `ttlMs`.
+ * The later limits leave only one heartbeat interval, because on a long link every take is slow.
  */
 const TAKE_SHARES_MAX = [1 / 2, 2 / 3, 2 / 3]
 
-/** Starts the sessions of one lease. Their ids begin alike, so nodes know them as one holder's. */
+/** Starts the sessions of one lease. Their ids share a prefix, by which nodes know the holder. */
 export class LeaseSessions {
   private holder = ''
   private firstFence: string | undefined
-  /** Whether a call that has failed may have started a session. */
+  /** Whether a failed take may have started a session. */
   private isTakePending = false
 
   constructor(
@@ -42,9 +42,9 @@ export class LeaseSessions {
     const { clock } = caller.session.ports
     let takenMs = clock.monotonicMs()
     let fence = await this.sendTake(caller)
-    // After a slow call, for example the one that connects, too little of `ttlMs` would be left. A
-    // heartbeat may count from now on only if no keeper can have decided in between, so the name is
-    // taken anew.
+    // After a slow call, such as one that had to connect, too little of `ttlMs` would be left. A
+    // heartbeat cannot fix that, because a node may already have decided to expire the lease. So
+    // take the name again.
     for (const share of TAKE_SHARES_MAX) {
       if (clock.monotonicMs() - takenMs <= settings.ttlMs * share) break
       takenMs = clock.monotonicMs()
@@ -55,7 +55,7 @@ export class LeaseSessions {
     return new HeldLease(caller, { ...settings, fence, takenMs, firstFence })
   }
 
-  /** Like `take`, but it also asks a node of 0.2.0, which ignores `isRetake`, for the holder. */
+  /** Like `take`, but first checks the holder if nodes are too old (0.2.0) for `isRetake`. */
   async retake(lost: HeldLease): Promise<HeldLease> {
     if (this.checksRetakes || this.isTakePending) return this.take()
     const { name } = this.settings
@@ -68,8 +68,8 @@ export class LeaseSessions {
   }
 
   /**
-   * Reads whether a key has another value than `write` has stored. A node of 0.2.0 ignores
-   * `isRewrite`. @returns undefined if all nodes check that themselves.
+   * Reads whether another writer has replaced the value of `write`. Needed because nodes of 0.2.0
+   * ignore `isRewrite`. @returns undefined if all nodes check that themselves.
    */
   isReplaced({ key, value }: LeaseWrite): Promise<boolean> | undefined {
     if (this.checksRetakes) return undefined

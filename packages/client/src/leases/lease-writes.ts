@@ -16,7 +16,7 @@ export interface LeaseWrite {
   readonly key: Buffer
   /** Null deletes the key. */
   readonly value: GivenValue | null
-  /** See `LeaseWriteParams` for both. */
+  /** `isRewrite` and `wasStored` are described in `LeaseWriteParams`. */
   readonly isRewrite?: boolean
   readonly wasStored?: boolean
 }
@@ -29,7 +29,7 @@ export interface LeaseWritesOwner {
 interface Queued extends LeaseWrite {
   /** The key as latin1. */
   readonly name: string
-  /** Shared by the writes of one `add`. `isSentAlone`: they are not sent together with others. */
+  /** Shared by the writes of one `add`. If `isSentAlone`, they get calls of their own. */
   readonly group: { isSentAlone: boolean }
   resolve(): void
   reject(error: unknown): void
@@ -37,9 +37,9 @@ interface Queued extends LeaseWrite {
 
 /** A call takes no further write once it has this many bytes. */
 const CALL_BYTES = 256 * 1024
-/** At most this many writes wait. It is twice the keys that a lease may have. */
+/** At most this many writes wait: twice the number of keys that a lease may have. */
 const QUEUED_MAX = 20_000
-/** After this time no earlier write of a deleted key is in flight, so the lease may forget it. */
+/** This long after a delete, no earlier write of the key is in flight, so it may be forgotten. */
 const FORGET_AFTER_MS = 2 * LEASE_CALL_MS_MAX
 
 /** Whether a single write can cause an error. The node then refuses all writes of the call. */
@@ -48,16 +48,16 @@ export function isRefusedForOne(code: ErrorCode): boolean {
 }
 
 /**
- * Sends the writes of one lease in their order, many in one call and one call at a time. Calls that
- * add keys all change the lease's record, so several at a time would only compete. If a node
- * refuses a call because of one write, the writes of each `add` are sent again on their own.
+ * Sends the writes of one lease in order, in batches, one call at a time. Every call that adds keys
+ * changes the lease's record, so concurrent calls would only conflict. If a node refuses a batch
+ * because of one write, the writes of each `add` are sent again separately.
  */
 export class LeaseWrites {
   private readonly queue: Queued[] = []
-  /** Keys that the lease still lists although it has deleted them, oldest first. */
+  /** Deleted keys that the lease's record still lists, oldest first. */
   private readonly deletedAtMs = new KeyMap<number>()
   private sequence = 0
-  /** A call that forgets keys has failed. It may still arrive, so a later one must outdate it. */
+  /** A call with `forget` has failed but may still arrive, so a later call must supersede it. */
   private isForgetPending = false
   private isSending = false
 
@@ -81,7 +81,7 @@ export class LeaseWrites {
 
   private async sendAll(): Promise<void> {
     this.isSending = true
-    // Writes of the same turn go together.
+    // Writes of the same event-loop turn are sent together.
     await undefined
     while (this.queue.length > 0) await this.send(this.takeBatch())
     this.isSending = false

@@ -5,8 +5,8 @@ import type { Key } from '../keys/keys'
 /** Options of `client.lease`. */
 export interface LeaseOptions {
   /**
-   * The lease ends when the cluster has had no heartbeat of it for this many milliseconds. The
-   * client sends three within that time. 1,000 to 3,600,000; default 15,000.
+   * The lease ends when the cluster has had no heartbeat for this many milliseconds. The client
+   * sends three within that time. 1,000 to 3,600,000; default 15,000.
    */
   readonly ttlMs?: number | undefined
   /**
@@ -16,17 +16,17 @@ export interface LeaseOptions {
    */
   readonly onLost?: ((reason: Error) => void) | undefined
   /**
-   * After a loss the lease takes itself again, however long that takes, and writes its keys again.
-   * It waits while another program holds the name, and leaves keys that others have written. Its
-   * `fence` and `signal` are those of the present session. Default: false.
+   * After a loss the client takes the lease again, however long that takes, and rewrites its keys.
+   * It waits while another program holds the name, and skips keys that others have written. `fence`
+   * and `signal` belong to the current session. Default: false.
    */
   readonly retake?: boolean | undefined
   /** With `retake`: called when the lease is held again and has written its keys. */
   readonly onRetaken?: ((retaken: LeaseRetaken) => void) | undefined
   /**
-   * Called when the client's login has ended; the lease is lost unless a new one comes in time.
-   * With `retake` also when an attempt to take the lease or write its keys fails with another code
-   * than the one before. CASSIO_LOCKED means that another program holds the name.
+   * Called when the client's login ends; the lease is lost unless a new login comes in time. With
+   * `retake`, also called when retaking the lease or rewriting its keys fails with a new error
+   * code. CASSIO_LOCKED means that another program holds the name.
    */
   readonly onProblem?: ((error: CassioError) => void) | undefined
 }

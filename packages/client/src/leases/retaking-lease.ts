@@ -15,7 +15,7 @@ export interface RetakingOwner {
    * @throws CassioError CASSIO_LOCKED while another program holds the name.
    */
   retake(lost: HeldLease): Promise<HeldLease>
-  /** Whether another writer has replaced the value, in a cluster that cannot check this itself. */
+  /** Whether another writer has replaced the value; undefined if the nodes check this. */
   isReplaced(write: LeaseWrite): Promise<boolean> | undefined
   /** Removes the prefix of a `PrefixedClient`. */
   publicKey(key: Buffer): string
@@ -24,22 +24,23 @@ export interface RetakingOwner {
 }
 
 const PAUSE_MIN_MS = 100
-/** After an outage the keys stay for `ttlMs`, so the pause is also at most a third of that. */
+/** After an outage the keys stay for only `ttlMs`, so pauses are also capped at a third of it. */
 const PAUSE_MAX_MS = 2_000
-/** Grants rarely change, and each refusal is a line in the audit log. */
+/** A long pause, because grants rarely change and each refusal adds a line to the audit log. */
 const FORBIDDEN_PAUSE_MS = 30_000
 
 /**
- * A lease with the option `retake`: one session after the other, each a `HeldLease`.
+ * A lease with the option `retake`. After a loss it takes the name again, and rewrites its keys.
+ * Each period of holding the name is a session, a `HeldLease` with its own fence.
  *
  *     held ── lost ──> taking ── taken ──> rewriting ── keys stored or left ──> held
  *
  * - The name is taken only while no other program holds it. Two programs with the same name would
  *   otherwise take it from each other at every heartbeat.
- * - A higher fence would let a later session overwrite the keys of other holders, which the first
- *   session could not. `FenceRules.isOfAnother` refuses that.
+ * - A later session has a higher fence, which would let it overwrite keys that other holders have
+ *   written. Nodes refuse that in `FenceRules.isOfAnother`.
  * - Rewrites and the program's own writes go through the same queue, and only the latest write of a
- *   key is sent again. So an old value never follows a newer one, or a delete.
+ *   key is sent again. So an old value never follows a newer value or a delete.
  */
 export class RetakingLease implements Lease {
   readonly name: string
@@ -85,7 +86,7 @@ export class RetakingLease implements Lease {
 
   async release(): Promise<void> {
     this.stop()
-    // Only keys that the session has written are deleted by its release.
+    // Wait for the rewrite: a release deletes only the keys that its session has written.
     if (this.rewriting !== undefined) await this.rewriting
     await this.session.release()
   }
@@ -133,7 +134,7 @@ export class RetakingLease implements Lease {
     await allWritten(remembered.map(send))
   }
 
-  /** Sends one write, and tells the memory what became of it. */
+  /** Sends one write, and records its outcome in `memory`. */
   private async send(write: RememberedWrite): Promise<void> {
     const { session, memory } = this
     const { key, value } = write
@@ -144,7 +145,8 @@ export class RetakingLease implements Lease {
       memory.onStored(write, session.fence)
     } catch (error) {
       const { code } = error as CassioError
-      // The list of keys may be too long only while the record still has the previous session.
+      // A write that was stored before is kept: a refusal for too many keys is then temporary, and
+      // ends when the lease's record drops the previous session.
       const isRefused = write.storedUnder === undefined || code === 'CASSIO_FORBIDDEN'
       if (code === 'CASSIO_FENCED' && !session.signal.aborted) memory.forget(write)
       else if (isRefusedForOne(code) && isRefused) memory.onRefused(write)
@@ -184,7 +186,7 @@ export class RetakingLease implements Lease {
     return this.memory.missingUnder(fence).filter((write) => !isOnItsWay(write))
   }
 
-  /** The random part spreads the programs that have lost their leases in the same outage. */
+  /** Jitter spreads out the programs that have lost their leases in the same outage. */
   private pauseMs(round: number): number {
     if (this.problem?.code === 'CASSIO_FORBIDDEN') return FORBIDDEN_PAUSE_MS
     const maxMs = Math.min(PAUSE_MAX_MS, this.session.ttlMs / 3)

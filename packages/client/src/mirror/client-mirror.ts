@@ -60,9 +60,9 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   private readonly cells: CellMirror
   private readonly hasTextKeys: boolean
   private readonly isStored: boolean
-  /** The entries that were asked for, so that a value is decoded once. */
+  /** Caches the entries that were read, so that each value is decoded once. */
   private readonly decoded = new KeyMap<ScanEntry<T, K>>()
-  /** The beginning of each key's name that callers do not see. */
+  /** The prefix that callers do not see, in the form of `nameOfKey`. */
   private hidden = ''
 
   /**
@@ -227,7 +227,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
         last = next.catch(() => {})
         return next
       },
-      // Unlike that of a generator, this ends a `next` that waits.
+      // Unlike a generator's `return`, this ends a pending `next`.
       async return() {
         reader.close()
         return { done: true, value: undefined }

@@ -13,16 +13,14 @@ import { WatchRequests } from '../watch/watch-requests'
 
 /** A node answers after this time even when nothing has changed, which renews `staleMs`. */
 const WAIT_MS = 2_000
-/**
- * If no node answers for this long, the mirror reports it, and begins with a new watch and scan.
- */
+/** After this long without an answer, the mirror reports a problem, and watches and scans anew. */
 const SILENCE_MS = 10_000
-/** The mirror takes about this many bytes of a scan without a pause. */
+/** A scan is handed to the mirror in pages of about this size. */
 const PAGE_BYTES = 256 * 1024
 
 /**
- * The keys with a prefix, as this client gets them from the nodes.
- * @param given Without it, the level is chosen when the first watch begins, and stays.
+ * Feeds a mirror with the keys under a prefix, by watching and scanning through this client.
+ * @param given The consistency level. If undefined, it is chosen once, when the first watch begins.
  */
 export function clusterSource(
   caller: Caller,
@@ -90,8 +88,8 @@ export function clusterSource(
 }
 
 /**
- * The level of a mirror whose options name none. Levels such as ONE or ALL do not say where a
- * client wants to read, so the keyspace decides then.
+ * The level of a mirror whose options name none. Levels such as ONE or ALL do not say which
+ * datacenter the client wants to read from, so the keyspace's level decides then.
  */
 async function usualLevel(caller: Caller, signal: AbortSignal): Promise<WatchConsistency> {
   const { readLevelGiven = 0 } = caller.settings

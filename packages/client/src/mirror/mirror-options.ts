@@ -17,9 +17,9 @@ import {
 export interface MirrorOptions {
   /**
    * With 'QUORUM' the mirror follows the home datacenter. With 'LOCAL_QUORUM' it follows the
-   * client's own, and stays current while that is cut off. Default: the client's level for reads
-   * if that is QUORUM or a LOCAL one, else 'LOCAL_QUORUM' if the keyspace has a LOCAL level, else
-   * 'QUORUM'. It cannot be combined with `from`.
+   * client's datacenter, even while that is cut off. Default: the client's read level if that is
+   * QUORUM or LOCAL, else 'LOCAL_QUORUM' if the keyspace has a LOCAL level, else 'QUORUM'. It
+   * cannot be combined with `from`.
    */
   readonly consistency?: WatchConsistency | undefined
   /**
@@ -76,7 +76,7 @@ const NAMES: ReadonlySet<keyof MirrorOptions> = new Set([
   'onProblem',
   'signal',
 ] as const)
-/** A Map holds 2^24 keys, which this cannot reach. */
+/** Low enough that a mirror cannot reach the 2^24 keys that a Map can hold. */
 const BYTES_MAX = 3 * 1024 ** 3
 
 /** @throws TypeError or RangeError for wrong options. */
@@ -116,7 +116,7 @@ export function parseMirrorOptions(options: MirrorOptions) {
   }
 }
 
-/** @throws TypeError unless the token can stand in a header of HTTP. */
+/** @throws TypeError unless the token is valid in an HTTP header. */
 export function checkToken(token: unknown): void {
   if (token === undefined || (typeof token === 'string' && /^[ -~]+$/.test(token))) return
   throw new TypeError('token must be text of printable ASCII characters')

@@ -13,8 +13,8 @@ export interface RelaySourceOptions {
 }
 
 /**
- * The keys with a prefix, as agents or nodes send them over HTTP. If the credentials are functions,
- * each connection begins with a call of them.
+ * Feeds a mirror with the keys under a prefix, which agents or nodes send over HTTP. Credential
+ * functions are called before each connection.
  * @throws CassioError CASSIO_CONFIG if a fixed certificate or key cannot be used.
  */
 export function relaySource(

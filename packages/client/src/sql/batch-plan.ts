@@ -26,8 +26,9 @@ const BY_KEYS =
  * Rewrites an UPDATE or DELETE so that it can run for a few rows at a time. Pure.
  *
  * The batches go through the rows in the order of their primary keys, so each row is changed at
- * most once. Together they do what the one statement would, provided that no batch affects what a
- * later one sees. So a statement is refused if it reads its own table again, or changes a key.
+ * most once. Together they do what the original statement would, provided that no batch affects
+ * what a later batch sees. So a statement is refused if it reads its own table again, or changes a
+ * primary key.
  */
 export class BatchPlan {
   private readonly values = new Map<SqlToken, SqlParameter>()
@@ -100,11 +101,11 @@ export class BatchPlan {
     )
   }
 
-  /** The statement for those of these rows that still match. */
+  /** The statement, restricted to the rows with these keys that still match its condition. */
   changeOf(keys: readonly RowKey[]): BoundSql {
     const row = `(${this.key.map(() => '?')})`
     const among = `(${this.key}) IN (SELECT * FROM (VALUES ${keys.map(() => row)}))`
-    // The plus keeps SQLite from walking through all matching rows by an index, for each batch.
+    // The unary plus stops SQLite from using an index that walks all matching rows in each batch.
     return joined(
       this.prelude,
       this.change,
@@ -157,7 +158,7 @@ function joined(...parts: readonly (string | BoundSql)[]): BoundSql {
   return [bound.map(([sql]) => sql).join(' '), bound.flatMap(([, params]) => params)]
 }
 
-/** The first of these words outside parentheses; the number of tokens if there is none. */
+/** The index of the first of these words outside parentheses; `tokens.length` if there is none. */
 function indexOf(tokens: readonly SqlToken[], ...words: readonly string[]): number {
   const at = tokens.findIndex(({ text, depth }) => depth === 0 && words.includes(text))
   return at < 0 ? tokens.length : at
@@ -173,7 +174,7 @@ function checkClauses(tokens: readonly SqlToken[], nameAt: number): void {
   }
 }
 
-/** @param names The statement's table, and the views, which may read it. */
+/** Refuses subqueries that read one of `names`: the statement's table, or any view. */
 function checkReads(tokens: readonly SqlToken[], nameAt: number, names: ReadonlySet<string>): void {
   const [setAt, whereAt] = [indexOf(tokens, 'SET'), indexOf(tokens, 'WHERE')]
   /** Whether a comma is followed by a table, at each depth. */
@@ -196,7 +197,7 @@ function checkReads(tokens: readonly SqlToken[], nameAt: number, names: Readonly
   }
 }
 
-/** The selection of the keys would read such a common table, but the change the real one. */
+/** Refuses a WITH table named like the real table: the key query would read the wrong one. */
 function checkPrelude(tokens: readonly SqlToken[], table: string): void {
   if (tokens.some((token) => token.depth === 0 && sqlNameOf(token) === table)) {
     throw cannot('its WITH clause uses the name of its table', 'Choose another name there.')
@@ -228,8 +229,8 @@ function definitionsOf(schema: string, kind: 'TABLE' | 'VIEW'): Map<string, SqlT
 }
 
 /**
- * The COLLATE clauses in a table's `PRIMARY KEY (...)`, by upper-case column. By its column's own
- * collation, one key could match two rows.
+ * The COLLATE clauses in a table's `PRIMARY KEY (...)`, by upper-case column. Compared by the
+ * column's own collation instead, one key could match two rows.
  */
 function keyCollationsIn(table: readonly SqlToken[]): Map<string, string> {
   const clauses = new Map<string, string>()

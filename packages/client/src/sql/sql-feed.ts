@@ -23,7 +23,7 @@ const PAUSE_MS_MAX = 2_000
 const LIMITED_PAUSE_MS = 500
 /** How many subscriptions may be starting at a time. A connection takes 256 calls. */
 const STARTS_MAX = 32
-/** The feed leaves a node that has been cut off for this long. */
+/** The feed leaves a node that has been cut off from the cluster for this long. */
 const STALE_MS_MAX = 20_000
 
 /** The state of the feed while it follows one node. */
@@ -32,7 +32,7 @@ interface FeedSession {
   readonly id: string
   readonly sinceMs: number
   readonly aborter: AbortController
-  /** The queries that the node has, or is starting. */
+  /** The number of each query that the node runs or is starting. */
   readonly numbers: Map<Query, number>
   readonly queries: Map<number, Query>
   readonly waiting: Set<Query>
@@ -43,11 +43,12 @@ interface FeedSession {
 }
 
 /**
- * All subscriptions of a client. One waiting call fetches their events from one node. After any
- * failure they begin again at another node, and each compares the new rows with its own.
+ * Serves all SQL subscriptions of a client. One long poll fetches their events from one node. After
+ * any failure they begin again at another node, and each subscription compares the new rows with
+ * the rows that it already has.
  */
 export class SqlFeed implements SubscriptionOwner {
-  /** With the timer that ends a query if it gets no first rows. */
+  /** Each query, with the timer that ends it if its first rows do not arrive. */
   private readonly queries = new Map<Query, Timer>()
   private feed: FeedSession | undefined
   private isRunning = false
@@ -108,7 +109,7 @@ export class SqlFeed implements SubscriptionOwner {
         connection = node.connection
         await this.followAt(node)
       } catch (given) {
-        // A feed belongs to one login, so it begins again after each renewal. That is no failure.
+        // A feed belongs to one login, so it restarts after each renewal. That is not a failure.
         if (session.isRenewed(connection)) {
           await this.sleeper.sleep(PAUSE_MS_MIN)
           continue
@@ -218,7 +219,7 @@ export class SqlFeed implements SubscriptionOwner {
         feed.failure = error
         feed.aborter.abort()
       } else if (error.code === 'CASSIO_TIMEOUT' && query.hasBegun) {
-        // The node is still filling its view.
+        // The node is still loading its SQLite copy of the tables.
         this.report(query, error)
         if (feed.queries.delete(number)) feed.waiting.add(query)
       } else query.end(error)
@@ -229,8 +230,8 @@ export class SqlFeed implements SubscriptionOwner {
   }
 
   /**
-   * Repeats a call while the user's rate refuses it. A new feed would have to start all queries
-   * again, and with more queries than the rate it would never finish.
+   * Repeats a call while the user's rate limit refuses it. Failing would restart the feed and all
+   * its queries, which would never finish with more queries than the rate allows.
    */
   private async withinRate<Answer>(
     feed: FeedSession,
@@ -248,7 +249,7 @@ export class SqlFeed implements SubscriptionOwner {
     }
   }
 
-  /** If this fails, the node ends the feed when it has been silent for some seconds. */
+  /** Best effort: the node ends a feed by itself after some seconds without a poll. */
   private unsubscribe({ node, id }: FeedSession, number: number | undefined): void {
     const { caller } = this.requests
     if (caller.session.isClosed || !node.isReady) return

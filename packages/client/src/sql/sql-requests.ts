@@ -16,33 +16,34 @@ import type { Caller } from '../dispatch/caller'
 import { abortedError, explainUnsupported } from '../failures'
 import { TIMEOUT_MS_MAX } from '../options'
 
-/** A view may have to be filled first, so calls get at least this time by default. */
+/** The least default timeout. It is long, because a node may have to load its view first. */
 const TIMEOUT_MS_DEFAULT = 10_000
 /** The client waits this much longer than the node, whose error names the cause. */
 const GRACE_MS = 1_000
 const PAUSE_MS = 100
-/** This many of the client's writes are remembered, for a node that may not have them yet. */
+/** This many recent writes are remembered, so that another node can be told to wait for them. */
 const WRITES_MAX = 64
 /** A node closes a connection that sends much more in one request. */
 const REQUEST_BYTES_MAX = 1024 * 1024 + 64 * 1024
 
 /**
- * Whether another node may serve SQL that has failed with this code. A node that was merely slow
- * stays the chosen one, because its view may be almost loaded.
+ * Whether another node may serve SQL that has failed with this code. After a timeout the client
+ * keeps its node, whose view may be almost loaded.
  */
 export function isOfNode(code: ErrorCode): boolean {
   return (mayPass(code) && code !== 'CASSIO_TIMEOUT') || code === 'CASSIO_STAMP_AHEAD'
 }
 
 /**
- * Sends the SQL of one client to one node, and to another when that fails. Each node that gets SQL
- * must fill a view, so contact points are preferred: users choose by them which nodes do.
+ * Sends the SQL of one client to one node, and to another node when that fails. Each node that gets
+ * SQL must load a view, a SQLite copy of all tables. So contact points are preferred, which lets
+ * users choose the nodes that pay for a view.
  */
 export class SqlRequests {
   private node: PoolNode | undefined
-  /** Nodes that have failed since all were last tried. */
+  /** Nodes that have failed. Cleared once all connected nodes are in it. */
   private readonly failed = new Set<PoolNode>()
-  /** The `seen` of recent writes, and the node that is known to have each. */
+  /** The `seen` token of each recent write, and a node whose view is known to have the write. */
   private readonly writes = new BoundedMap<PoolNode>({ entriesMax: WRITES_MAX })
 
   constructor(
@@ -96,7 +97,7 @@ export class SqlRequests {
     }
   }
 
-  /** Makes one call. The node waits until it has the client's writes, and those of `after`. */
+  /** Makes one call. The node first waits for this client's writes, and for those in `after`. */
   async call<Answer>(
     node: PoolNode | undefined,
     method: SqlMethod,
@@ -125,7 +126,7 @@ export class SqlRequests {
     } catch (error) {
       if (!(error instanceof CassioError)) throw error
       const { code, message, advice, constraint, rowsMax, userLimit } = error
-      // `isOnce` makes the dispatcher fail at the first loss, and report it as that of a write.
+      // With `isOnce` the dispatcher treats any call as a write, but a read has applied nothing.
       const applied = isWrite ? error.applied : 'none'
       // A mistake in SQL does not depend on the node that has found it.
       const causes = code === 'CASSIO_INVALID' ? [] : error.causes
@@ -172,7 +173,7 @@ export class SqlRequests {
   }
 }
 
-/** The node's decoder would rename a key `__proto__`. SQL ignores the case of a table's name. */
+/** Sends `__proto__`, which the node's decoder would rename, in upper case. SQL ignores case. */
 function wireTables(tables: SqlTerms['tables']): SqlTerms['tables'] {
   if (!Object.hasOwn(Object(tables), '__proto__')) return tables
   const entries = Object.entries(tables!)

@@ -12,12 +12,12 @@ export interface RowChange {
 
 /**
  * The result of a subscription, and how it differs from what the reader has. A row keeps its id
- * through changes of the node. A slow reader gets only the latest values of each row, so the memory
- * is bounded by the result. Pure.
+ * when the subscription moves to another node. A slow reader gets only the latest values of each
+ * row, so memory is bounded by the size of the result. Pure.
  */
 export class SqlResult {
   private rows = new Map<number, Values>()
-  /** Our id for each of the node's. */
+  /** Maps the node's row ids to our row ids. */
   private ids = new Map<unknown, number>()
   /** The reader's version of each row that has changed. */
   private delivered = new Map<number, Values | undefined>()
@@ -27,7 +27,7 @@ export class SqlResult {
     return this.delivered.size > 0
   }
 
-  /** @param changes Each has the node's id of the row, the type of the change, and the values. */
+  /** @param changes Each is `[the node's row id, type of change, ...values]`. */
   change(changes: readonly Values[]): void {
     for (const [given, type, ...values] of changes) {
       const id = this.ids.get(given) ?? ++this.lastId
@@ -38,9 +38,9 @@ export class SqlResult {
   }
 
   /**
-   * Takes a whole result. Its rows are matched with the present ones first by all their values,
-   * then by their keys.
-   * @param rows Each has the node's id of the row, and the values.
+   * Replaces the whole result. New rows are matched with the current rows first by all their
+   * values, then by their keys.
+   * @param rows Each is `[the node's row id, ...values]`.
    * @param key The positions of the columns that identify a row.
    */
   replace(rows: readonly Values[], key: readonly number[]): void {
@@ -68,7 +68,7 @@ export class SqlResult {
     this.change(fresh.map(({ given, values }) => [given, 'insert', ...values]))
   }
 
-  /** Returns what the reader lacks: deletes first, as a key may have moved to another row. */
+  /** Returns undelivered changes. Deletes come first, as a key may have moved to another row. */
   take(): RowChange[] {
     const changes = [...this.delivered]
       .map(([id, before]) => ({ id, before, values: this.rows.get(id) }))

@@ -16,7 +16,7 @@ export function statementOf(sql: string, params: SqlParameters | undefined): Sql
     throw new TypeError('parameters must be a list, or an object with their names')
   }
   const named = Object.entries(params).flatMap(([name, each]) =>
-    // The node's decoder would rename this key. With a sign it stays.
+    // The node's decoder would rename `__proto__`, so send it with each parameter sign in front.
     (name === '__proto__' ? SIGNS.map((sign) => sign + name) : [name])
       .filter((signed) => signed === name || !Object.hasOwn(params, signed))
       .map((signed) => [signed, copy(each, name)]),
@@ -52,7 +52,7 @@ function copy(value: unknown, name: string | number): SqlParameter {
 }
 
 /**
- * Returns a function that makes an object of a row's values. Pure.
+ * Returns a function that turns a row's values into an object. Pure.
  * @throws CassioError CASSIO_INVALID if two columns have the same name, as one would be lost.
  */
 export function rowMaker<Row>(columns: readonly string[]): (values: readonly unknown[]) => Row {

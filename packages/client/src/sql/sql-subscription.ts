@@ -19,7 +19,7 @@ export type SqlSubscriptionEvent<Row = SqlRow> =
       readonly rows: Row[]
       /** The `id` of each row, which later events refer to. */
       readonly ids: number[]
-      /** The rows are a result of the query. */
+      /** Always true: these rows are a complete result. */
       readonly isLast: true
     }
   | {
@@ -31,7 +31,7 @@ export type SqlSubscriptionEvent<Row = SqlRow> =
       readonly row: Row
       /** The values before an update. */
       readonly before?: Row
-      /** Whether it ends a batch. After that, the rows are a result of the query. */
+      /** Whether this event ends a batch, after which the rows are a consistent result. */
       readonly isLast: boolean
     }
 
@@ -41,11 +41,11 @@ export type SqlSubscriptionEvent<Row = SqlRow> =
  */
 export interface SqlSubscription<Row = SqlRow>
   extends AsyncIterableIterator<SqlSubscriptionEvent<Row>> {
-  /** Ends it, as leaving its loop does. May be called twice. */
+  /** Ends the subscription, as leaving its loop does. May be called twice. */
   close(): void
 }
 
-/** The feed, as a subscription needs it. */
+/** The source of a subscription's events: a `SqlFeed`, or a local view. */
 export interface SubscriptionOwner {
   add(subscription: LiveQuery<unknown>): void
   remove(subscription: LiveQuery<unknown>): void
@@ -71,7 +71,7 @@ export class LiveQuery<Row> implements SqlSubscription<Row> {
     signalOf(options)
   }
 
-  /** Whether it has had its first rows. */
+  /** Whether the first rows have arrived. */
   get hasBegun(): boolean {
     return this.columns !== undefined
   }
@@ -93,7 +93,7 @@ export class LiveQuery<Row> implements SqlSubscription<Row> {
     this.end(undefined)
   }
 
-  /** @param error What the reader gets. */
+  /** @param error Thrown to the reader; undefined for a normal end. */
   end(error: Error | undefined): void {
     if (this.isOver) return
     this.isOver = true
@@ -102,7 +102,7 @@ export class LiveQuery<Row> implements SqlSubscription<Row> {
     this.wake()
   }
 
-  /** Takes an event of a node. */
+  /** Applies an event from a node. */
   take(event: PackedSql): void {
     try {
       const { head, rows } = unpackSql<{ readonly columns?: readonly string[] }>(event)
@@ -112,7 +112,7 @@ export class LiveQuery<Row> implements SqlSubscription<Row> {
     }
   }
 
-  /** Takes a whole result, or without `columns` a batch of changes, as `SqlResult` does. */
+  /** Applies a whole result, or, without `columns`, a batch of changes. See `SqlResult`. */
   takeRows(columns: readonly string[] | undefined, rows: readonly unknown[][]): void {
     try {
       if (columns === undefined) this.result.change(rows)

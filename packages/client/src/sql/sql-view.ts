@@ -189,7 +189,6 @@ function pass(event: SqlEvent, live: LiveQuery<unknown>): void {
     )
 }
 
-/** The parts of a client that a view works through. */
 export interface ViewCallers {
   readonly caller: Caller
   readonly scans: ScanCaller
@@ -200,7 +199,7 @@ export interface ViewCallers {
 function clientSqlStore({ caller, scans, atomic }: ViewCallers): SqlStore {
   const within = (ms: number) => ({ timeoutMs: Math.min(ms, TIMEOUT_MS_MAX) })
   return {
-    // A view that writes must follow the home: unique indexes rely on its freshness.
+    // A view that writes must follow the home datacenters: unique indexes rely on its freshness.
     source: (prefix) => clusterSource(caller, scans, prefix, 'QUORUM'),
     async read(key, timeoutMs) {
       const { stamp, found } = await atomic.find(key, within(timeoutMs))

@@ -7,7 +7,7 @@ import {
 } from '@cassiopeia/protocol'
 import { BatchPlan, type BoundSql, type RowKey } from './batch-plan'
 
-/** How far `sql.writeInBatches` is, or what it has done. */
+/** The progress or result of `sql.writeInBatches`. */
 export interface SqlBatchTotals {
   /** How many rows were changed. */
   readonly rowsAffected: number
@@ -19,7 +19,7 @@ export interface SqlBatchTotals {
 
 /** Leaves some of a transaction's 1,024 keys for what a write stores besides its rows. */
 const BATCH_ROWS = 1_000
-/** Keys that are selected at a time. A selection may have to sort all matching rows. */
+/** How many keys are selected at a time. Large, as each selection may sort all matching rows. */
 const PAGE_KEYS = 100_000
 
 type Write = (statement: BoundSql) => Promise<SqlWriteAnswer>
@@ -74,7 +74,7 @@ export async function writeInBatches(
   }
 }
 
-/** Sends statements for a number of rows, which it lowers each time that a node refuses it. */
+/** Sends a statement for a number of rows, and lowers that number each time a node refuses. */
 class ShrinkingWrites {
   constructor(
     private readonly write: Write,

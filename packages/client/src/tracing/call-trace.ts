@@ -18,8 +18,8 @@ const KIND_CLIENT = 2
 const STATUS_ERROR = 2
 
 /**
- * The span of one call, with OpenTelemetry's attributes for databases. It has no key, no value and
- * no message of an error. A tracer that throws costs the span, but never the call.
+ * The span of one call, with OpenTelemetry's attributes for databases. The span contains no key,
+ * value or error message. If the tracer throws, the span is lost, but the call is unaffected.
  * @see https://opentelemetry.io/docs/specs/semconv/database/database-spans/
  */
 export class CallTrace {
@@ -102,7 +102,7 @@ export class CallTrace {
   }
 }
 
-/** The class of an error. `_OTHER` is OpenTelemetry's name for an unknown one. */
+/** The name of an error's class. `_OTHER` is OpenTelemetry's name for an unknown class. */
 function nameOf(error: unknown): string {
   return (error instanceof Error && error.constructor.name) || '_OTHER'
 }

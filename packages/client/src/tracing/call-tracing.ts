@@ -20,15 +20,15 @@ const UNTRACED_REQUESTS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Gives the calls of a client with a `tracer` their spans. Other clients do not load this.
+ * Creates the spans for a client's calls. Loaded only by clients with a `tracer`.
  *
- * The application's context is asked only when a call begins. Later it would be wrong: updates of
- * one key and conflicting transactions share their requests, which run in the context of the call
- * that came first. So a request finds its calls in one of three ways:
+ * The application's trace context is read only when a call begins. Later it would be wrong: updates
+ * of one key, and conflicting transactions, share their requests, which run in the context of the
+ * call that came first. So a request is attributed to calls in one of three ways:
  *
  * 1. It is submitted while its call is `current`: before the method returns, or through `bind`.
- * 2. Its parameters or its key `carry` the calls that share it.
- * 3. Otherwise it is a call of its own, such as a page of a scan or an SQL query.
+ * 2. `carry` has linked its parameters or its key to the calls that share the request.
+ * 3. Otherwise it gets a span of its own, as a page of a scan or an SQL query does.
  */
 export class CallTracing {
   private current: CallTrace | undefined
@@ -36,7 +36,7 @@ export class CallTracing {
 
   constructor(private readonly tracer: ClientTracer) {}
 
-  /** Wraps the methods of this one client, so that those of others stay as they are. */
+  /** Wraps the methods on this client object, not on its prototype, which other clients share. */
   instrument(client: Record<(typeof TRACED_METHODS)[number], unknown>): void {
     for (const name of TRACED_METHODS) {
       const value = (...args: unknown[]) => {
@@ -50,7 +50,7 @@ export class CallTracing {
     }
   }
 
-  /** Returns the current call. Calls that the application's function makes are not part of it. */
+  /** Returns and clears `current`, so that calls made by a callback get spans of their own. */
   take(): CallTrace | undefined {
     const { current } = this
     this.current = undefined
@@ -65,7 +65,7 @@ export class CallTracing {
     return (item) => this.within(trace, () => call(item))
   }
 
-  /** The request with these parameters, or this key, serves the calls of `sharers`. */
+  /** Links `carrier`, a request's parameters or key, to the traced calls of `sharers`. */
   carry(carrier: object, sharers: readonly { readonly trace: CallTrace | undefined }[]): void {
     const traces = sharers.flatMap(({ trace }) => (trace?.isSampled === true ? trace : []))
     this.carried.set(carrier, traces.slice(0, REQUEST_TRACES_MAX))
@@ -97,7 +97,7 @@ export class CallTracing {
   }
 }
 
-/** The holders of locks and semaphores renew their places in a line for as long as they live. */
+/** Includes edits of locks ('line'), whose holders send heartbeats for as long as they live. */
 function isInBackground(body: Body): boolean {
   if (body.type !== MessageType.CALL) return false
   if (body.method === 'serial') return (body.params as SerialParams).command.do === 'line'

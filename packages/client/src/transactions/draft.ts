@@ -44,8 +44,8 @@ export type TransactionBody<Result> = (transaction: Transaction) => Result | Pro
 /** What a read has found under a key. */
 export interface FoundKey {
   /**
-   * The stamp of the key's last change. Undefined if that change belongs to a transaction that will
-   * be committed together with this one, or if the value is from a snapshot.
+   * The stamp of the key's last change. Undefined if that change belongs to an earlier transaction
+   * of the same group, or if the value is from a snapshot.
    */
   readonly stamp: StampText | undefined
   readonly stored: GivenValue | undefined
@@ -140,10 +140,7 @@ class Draft implements Transaction {
 /** The result of running a transaction's function once. */
 export interface Run<Result> {
   readonly keys: DraftedKeys
-  /**
-   * What the function returned or threw. It counts only if the commit confirms what the function
-   * has read.
-   */
+  /** What the function returned or threw. It counts only if the commit confirms the reads. */
   readonly ended: { readonly result: Result } | { readonly error: unknown }
   /** How long the function took, without the time that it waited for reads. */
   readonly ownMs: number

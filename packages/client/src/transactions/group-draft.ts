@@ -3,19 +3,16 @@ import type { DraftedKey, DraftedKeys, FoundKey } from './draft'
 
 /** A node accepts at most this many keys in one transaction. */
 export const KEYS_MAX = 1_024
-/**
- * The limit for transactions that are committed together; a single one may be larger. Nodes accept
- * 1 MiB of values by default.
- */
+/** The size limit of a group; a single transaction may be larger. Nodes accept 1 MiB by default. */
 export const GROUP_BYTES_MAX = 512 * 1024
 
 /**
- * The reads and changes of transactions that run one after the other, each on the result of those
- * before it. One call commits all of them. Pure.
+ * Merges the reads and changes of a group: transactions that run one after the other, each on the
+ * result of those before it. One call commits all of them. Pure.
  *
- * The call lists every key that one of them has read from the cluster, with the stamp found there,
- * even if that transaction's function threw. So if the cluster accepts the call, all of them took
- * place at that moment, in this order.
+ * The call lists every key that any of the transactions has read from the cluster, with the stamp
+ * found there, even if that transaction's function threw. So if the cluster accepts the call, all
+ * of them took place at that moment, in this order.
  */
 export class GroupDraft {
   private readonly keys = new KeyMap<DraftedKey>()
@@ -23,10 +20,7 @@ export class GroupDraft {
   /** Whether no other transaction may follow. */
   isClosed = false
 
-  /**
-   * @returns the value that the earlier transactions left under a key; undefined if they did not
-   *   change it.
-   */
+  /** The value that earlier transactions wrote to a key; undefined if none changed it. */
   find(name: string): FoundKey | undefined {
     const next = this.keys.get(name)?.next
     return next === undefined ? undefined : { stamp: undefined, stored: next ?? undefined }
@@ -56,8 +50,8 @@ export class GroupDraft {
     this.bytes = bytes
     for (const [name, each] of merged) {
       this.keys.set(name, each)
-      // Only the nodes' clocks decide when the value expires, so the next transaction cannot know
-      // whether it would still find it.
+      // Only the nodes' clocks decide when the value expires, so a following transaction cannot
+      // know whether the value is still there.
       if (each.next?.expiryMs) this.isClosed = true
     }
     return true

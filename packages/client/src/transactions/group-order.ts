@@ -10,7 +10,7 @@ export interface KeyUse {
 
 export interface Schedulable {
   readonly use: KeyUse
-  /** When its time is up, by the monotonic clock. */
+  /** The transaction's deadline, by the monotonic clock. */
   readonly endMs: number
   /** Whether it must not be committed together with others. */
   readonly isAlone: boolean
@@ -20,7 +20,7 @@ export interface Schedulable {
 /** Transactions that run one after the other and are committed together. */
 export interface Group<Job extends Schedulable> {
   readonly jobs: readonly Job[]
-  /** The keys that each was known to use when the group began. */
+  /** The keys that each job was known to use when the group began. */
   readonly uses: readonly KeyUse[]
 }
 
@@ -42,8 +42,8 @@ const TIME_LOST_MAX = 0.25
 
 /**
  * Decides which transactions of a client run at the same time, which are grouped, and which wait.
- * Two transactions conflict if one of them writes a key that the other uses; those never run at the
- * same time. Pure.
+ * Two transactions conflict if one writes a key that the other uses. Conflicting transactions never
+ * run at the same time. Pure.
  */
 export class GroupScheduler<Job extends Schedulable> {
   private waiting: Job[] = []
@@ -58,9 +58,9 @@ export class GroupScheduler<Job extends Schedulable> {
   }
 
   /**
-   * Begins a transaction at once.
-   * @param isForced Begin even if it conflicts with another one.
-   * @returns undefined when it conflicts with another one and has to wait.
+   * Begins a transaction immediately, as a group of one.
+   * @param isForced Begin even if it conflicts with another transaction.
+   * @returns undefined when the transaction conflicts with another and has to wait.
    */
   begin(job: Job, isForced = false): Group<Job> | undefined {
     if (!isForced && (this.busy.conflictsWith(job.use) || this.wanted.conflictsWith(job.use)))
@@ -74,7 +74,7 @@ export class GroupScheduler<Job extends Schedulable> {
     this.wanted.add(job.use)
   }
 
-  /** Puts transactions at the front of those that wait. */
+  /** Puts transactions at the front of the queue. */
   putBack(jobs: readonly Job[]): void {
     this.waiting.unshift(...jobs)
     for (const { use } of jobs) this.wanted.add(use)
@@ -122,8 +122,7 @@ export class GroupScheduler<Job extends Schedulable> {
 
   end({ jobs, uses }: Group<Job>): void {
     for (const use of uses) this.busy.remove(use)
-    // After a solo transaction, those that can be grouped go first, so that solo ones cannot starve
-    // them.
+    // After a solo transaction, groupable ones go first, so that solo ones cannot starve them.
     if (!jobs.some(({ isAlone }) => isAlone)) return
     const isAlone = (job: Job) => job.isAlone
     this.waiting = [...this.waiting.filter((job) => !isAlone(job)), ...this.waiting.filter(isAlone)]

@@ -14,13 +14,13 @@ interface PendingRead {
   readonly answer: Promise<FoundKey>
 }
 
-/** A key that is already being read is read again after that answer, or after this time. */
+/** A second read of a key waits at most this long for the first, while more callers join it. */
 const GATHERING_MS_MAX = 10
 
 /**
- * Reads keys for transactions. Transactions that ask for the same key share an answer, but only to
- * a request that was sent after they asked: an earlier answer might miss a write that was
- * acknowledged since.
+ * Reads keys for transactions. Transactions that ask for the same key share one request, but only
+ * if it is sent after they asked: an earlier request might miss a write that was acknowledged in
+ * between.
  */
 export class SharedReads {
   /** Reads that have not been sent yet, by the name of the key. */

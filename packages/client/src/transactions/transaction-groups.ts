@@ -43,16 +43,16 @@ interface Prepared {
   readonly draft: GroupDraft
 }
 
-/** A transaction fails after other clients have changed its keys this many times. */
+/** A transaction fails after other clients have changed its keys first this many times. */
 const LOSSES_MAX = 64
 /** At most this many transactions of a client wait for each other. */
 const WAITING_MAX = 100_000
-/** A node accepts 256 calls at a time on one connection. */
+/** Reads and commits in flight per node. A node accepts 256 calls at a time on one connection. */
 const READS_MAX = 128
 const COMMITS_MAX = 96
 /**
- * A group runs its functions once its keys are read. It does not wait longer than this for a key
- * that only one of them reads.
+ * A group reads its keys before it runs its functions. It waits at most this long for a key that
+ * only one function reads.
  */
 const READING_MS_MAX = 250
 /** A group continues without a function that takes longer than this. */
@@ -63,34 +63,31 @@ const FUNCTION_WAIT_MS = 10
  */
 const RUNNING_MS_MAX = 20
 /**
- * A function that took longer than `FUNCTION_WAIT_MS` runs alone the next time. Other transactions
- * wait this long for it.
+ * A function that took longer than `FUNCTION_WAIT_MS` runs alone the next time. Conflicting
+ * transactions then wait at most this long for it.
  */
 const TURN_MS_MAX = 250
-/**
- * Other transactions wait this long for the answer to a commit. Nodes wait equally long for a stuck
- * transaction.
- */
+/** Conflicting transactions wait this long for a commit, as nodes do for a stuck transaction. */
 const COMMITTING_MS_MAX = 1_000
 
 /**
- * Runs the transactions of a client.
+ * Runs the transactions of a client, which are optimistic.
  *
- * 1. Each function runs as soon as the transaction is called, at the same time as all others, and
+ * 1. Each transaction's function runs as soon as it is called, concurrently with all others, and
  *    reads from the cluster.
- * 2. If the transaction conflicts with no other one of this client, it is committed: the cluster
- *    applies its changes if everything that it read still holds. If it conflicts, the commit would
- *    probably fail, so the transaction waits.
+ * 2. If the transaction conflicts with no other transaction of this client, it is committed: the
+ *    cluster applies its changes if everything that it read still holds. If it conflicts, the
+ *    commit would probably fail, so the transaction waits.
  * 3. When the keys are free, the waiting transactions run again as a group: one after the other,
  *    each on the result of those before it. One call commits all of them, so either all take
  *    effect, in this order, or none.
  *
- * If a commit without writes fails, the node returns the values of its keys at one moment. The
- * functions run again on this snapshot and need no further commit, so readers of many keys finish
- * however busy the writers are.
+ * If a read-only commit fails, the node returns a snapshot: the values of all its keys at one
+ * moment. The functions run again on this snapshot and need no further commit, so readers of many
+ * keys finish however busy the writers are.
  *
- * A group does not wait for a function that takes long. That one continues on its own, and may run
- * alone afterwards.
+ * A group does not wait for a slow function. That function continues outside the group, and its
+ * transaction may run alone afterwards.
  *
  * Correctness does not depend on any of this. It rests on the cluster, which checks all reads when
  * it commits; other clients know nothing of these groups.
@@ -154,7 +151,7 @@ export class TransactionGroups {
     return job.untilOver(this.reads.find(key, name, job.endMs))
   }
 
-  /** A transaction has run outside a group. Commits it, or lets it wait. */
+  /** Commits a transaction that has run outside a group, or queues it if it conflicts. */
   private offer(job: TransactionJob, run: Run<unknown>): void {
     if (job.isOver) return
     job.note(run)
@@ -207,7 +204,7 @@ export class TransactionGroups {
     await this.commit(prepared)
     timer.cancel()
     end()
-    // A slow commit has ended its group before it put the transactions back.
+    // After a slow commit, `end` ran before the transactions were requeued, so schedule again.
     this.scheduleStart()
   }
 
@@ -248,7 +245,7 @@ export class TransactionGroups {
 
   /**
    * Runs one function of a group.
-   * @returns undefined when it takes too long, or a key cannot be read.
+   * @returns undefined when the function takes too long, or a key cannot be read.
    */
   private async runInTurn(
     job: TransactionJob,
@@ -277,8 +274,7 @@ export class TransactionGroups {
     }
     isLeftBehind = true
     const resume = (run: Run<unknown>) => {
-      // A function that only waited for a key may join a group again: the key is read beforehand
-      // the next time.
+      // A function that was slow only in reading may rejoin a group, which prefetches its keys.
       if (run.ownMs > this.functionWaitMs) job.isAlone = true
       this.offer(job, run)
     }
@@ -291,8 +287,8 @@ export class TransactionGroups {
     const { params } = draft
     const call = async (): Promise<TransactionAnswer | undefined> => {
       for (const job of jobs) if (job.endMs - this.nowMs < 1) job.reject(job.late())
-      // One caller was told that nothing was applied, but later transactions of the group build on
-      // its changes. So the group must not commit.
+      // A transaction has already ended, and its caller was told that nothing was applied. Later
+      // transactions of the group build on its changes, so the group must not commit.
       if (jobs.some(({ isOver }) => isOver)) return undefined
       if (params.writes.length === 0 && params.reads.length < 2) return { applied: true }
       const options = this.until(Math.min(...jobs.map(({ endMs }) => endMs)))
@@ -352,7 +348,7 @@ export class TransactionGroups {
 
   private countConflict(jobs: readonly TransactionJob[], { writes }: TransactionParams): void {
     for (const job of jobs) {
-      // A reader that runs apart from the group's writers gets a snapshot the next time.
+      // Only read-only commits get a snapshot, so this reader leaves the writers next time.
       if (writes.length > 0 && job.use.writes.size === 0) job.isAlone = true
       job.losses += 1
       if (job.losses < LOSSES_MAX) continue
@@ -362,8 +358,8 @@ export class TransactionGroups {
   }
 
   /**
-   * Rejects the transactions that may have been applied. The others are tried alone, because one of
-   * them may have caused the failure.
+   * Handles a failed commit. Rejects the transactions that may have been applied. The others are
+   * retried alone, because any one of them may have caused the failure.
    */
   private fail(jobs: readonly TransactionJob[], error: unknown): void {
     const { applied } = error as CassioError
@@ -393,7 +389,7 @@ export class TransactionGroups {
 }
 
 /**
- * Whether the function is too slow even for a solo run. `ownMs` alone does not show that: it may
+ * Whether the function is too slow even for a solo run. A high `ownMs` is not enough: it may
  * include time in which other functions kept the process busy.
  */
 function takesLong({ isAlone, ownMs }: TransactionJob): boolean {

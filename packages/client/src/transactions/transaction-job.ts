@@ -9,8 +9,8 @@ import type { KeyUse, Schedulable } from './group-order'
 
 const NOTHING: KeyUse = { reads: new Set(), writes: new Set(), bytes: 0 }
 /**
- * Calls to nodes have the same deadline, and their errors say more about the cause. The job's own
- * timer therefore fires this much later.
+ * A job's timer fires this long after its deadline. Its requests have the same deadline, and should
+ * fail first because their errors say more about the cause.
  */
 const GRACE_MS = 30
 
@@ -29,7 +29,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   losses = 0
   /** The latest run's `ownMs`. */
   ownMs = 0
-  /** Whether its changes are being committed. */
+  /** Whether its changes are being committed, so that a timeout leaves the outcome unknown. */
   mayBeApplied = false
   trace: CallTrace | undefined
   private isWaiting = false
@@ -40,7 +40,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   private refuse!: (error: unknown) => void
   private readonly stopWatching: () => void
 
-  /** @param endMs When its time is up, by the monotonic clock. */
+  /** @param endMs The deadline, by the monotonic clock. */
   constructor(
     readonly body: TransactionBody<Result>,
     readonly endMs: number,
@@ -63,8 +63,8 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   }
 
   /**
-   * From now on the call is rejected at its deadline, whatever it waits for. Until now its function
-   * could outlast the deadline, if it read nothing more.
+   * From now on the call is rejected at its deadline, whatever it waits for. Before this, only its
+   * reads fail at the deadline, so a function that reads nothing more may run longer.
    */
   wait(): void {
     this.isWaiting = true

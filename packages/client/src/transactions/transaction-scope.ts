@@ -8,13 +8,13 @@ import type { Transaction } from './draft'
 export interface OpenTransaction extends Transaction {
   /**
    * Returns the same transaction for the keys of another keyspace.
-   * @throws CassioError CASSIO_NO_KEYSPACE. Let it pass: the function is called again if the
-   *   keyspace is only newer than the client's map.
+   * @throws CassioError CASSIO_NO_KEYSPACE. Do not catch it: the function is called again if the
+   * keyspace is only newer than the client's map.
    */
   keyspace(name: string): Transaction
 }
 
-/** Puts the keys of one call of `transaction` into their keyspaces, and remembers the ids. */
+/** Adds keyspace prefixes to the keys of one transaction, and remembers the keyspaces' ids. */
 export class TransactionScope {
   /** The id that each name had when it was last used; undefined if the map lacked it. */
   private used: Map<string, number | undefined> | undefined
@@ -25,7 +25,7 @@ export class TransactionScope {
     return this.used !== undefined
   }
 
-  /** Whether a name that was used has another id by now. */
+  /** Whether a keyspace that was used now has a different id in the map. */
   get isOutdated(): boolean {
     return [...(this.used ?? [])].some(([name, id]) => {
       const found = this.view()?.keyspace(name)

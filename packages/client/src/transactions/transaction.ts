@@ -23,7 +23,7 @@ export class TransactionCalls {
   /**
    * If a keyspace is missing and nothing was applied, the client's map may be old. The transaction
    * runs again if the latest map has another id for one of its keyspaces.
-   * @param keyspace That of the keys for which `body` names none.
+   * @param keyspace The keyspace of the keys for which `body` names none.
    */
   async run<Result>(
     body: (transaction: OpenTransaction) => Result | Promise<Result>,

@@ -29,13 +29,13 @@ export interface WatchSettings {
   readonly needsFreshness?: boolean
   /** Whether a request goes on until `timeoutMs` while the client waits for new credentials. */
   readonly awaitsLogin?: boolean
-  /** Called once in each request whose login has ended. The request then waits without a limit. */
+  /** Called once per request if the login ends. If set, the request then waits without a limit. */
   readonly onLoginEnded?: ((error: CassioError) => void) | undefined
 }
 
 export interface TimedAnswer {
   readonly answer: WatchAnswer
-  /** The answer was not made before this time of the client's monotonic clock. */
+  /** The earliest time, by the client's monotonic clock, at which the node made the answer. */
   readonly madeMs: number
   /**
    * With this answer, every write that was acknowledged before this time of the client's monotonic
@@ -48,7 +48,7 @@ export interface TimedAnswer {
 const GRACE_MS = 3_000
 const PAUSE_MS = 100
 
-/** The requests of one watch. They go to one node, and to another one when that fails. */
+/** The long polls of one watch. They go to one node, and to another node when that fails. */
 export class WatchRequests {
   private cursor: string | undefined
   private node: PoolNode | undefined
@@ -78,12 +78,12 @@ export class WatchRequests {
     )
   }
 
-  /** Asks the node for an early proof that it has reported all writes so far. It never fails. */
+  /** Asks the node to confirm early that it has reported all writes so far. Never fails. */
   hurry(): void {
     const { node: target, id, caller, signal } = this
     if (target === undefined || signal.aborted || caller.session.isClosed) return
     const params: HurryParams = { id, mark: caller.session.ports.clock.monotonicMs() }
-    // Without it, as with a node of an earlier release, the proof takes a few seconds.
+    // If this fails, as on an older node, the confirmation takes a few seconds.
     caller
       .call('watch-hurry', params, -1, { timeoutMs: GRACE_MS, signal }, { target, isOnce: true })
       .catch(() => {})
@@ -129,7 +129,7 @@ export class WatchRequests {
         isReported = true
         failure = loginError
       }
-      // The node has answered, and a watch that has begun outlasts its user's limit.
+      // A rate limit is an answer, not silence, so it does not end a watch that has begun.
       const isLimited = (failure as CassioError).userLimit === 'requestsPerSecond'
       if (isLimited && this.hasBegun) untilMs = clock.monotonicMs() + timeoutMs
       if (isFinal || clock.monotonicMs() >= untilMs) throw failure
@@ -157,26 +157,26 @@ export class WatchRequests {
     this.cursor = answer.place
     const { staleMs, waitedMs, wallMs, reached = Number.NEGATIVE_INFINITY } = answer
     if (needsFreshness && wallMs === undefined) this.avoid(target)
-    // The time of arrival proves nothing: the answer may have been on its way for long.
+    // Count from the send time: the answer may have been in transit for a long time.
     const madeMs = sentAtMs + heldAtLeastMs(waitedMs)
     const currentMs = typeof staleMs === 'number' ? Math.max(madeMs - staleMs, reached) : undefined
     return { answer, madeMs, currentMs }
   }
 
-  /** Whether the client has failed over or returned, and a local watch must follow it. */
+  /** Whether the client has switched datacenters, so that a LOCAL watch must move too. */
   private get hasLeftDatacenter(): boolean {
     if (this.terms.level === 'QUORUM' || this.node === undefined) return false
     return !this.caller.session.dispatcher().pool.near.includes(this.node)
   }
 
-  /** Continues through another node, if one may have a later release. */
+  /** Marks the node as too old, and leaves it if another connected node may be newer. */
   private avoid(node: PoolNode): void {
     this.unsupported.add(node)
     const { ready } = this.caller.session.dispatcher().pool
     if (ready.some((each) => !this.unsupported.has(each))) this.node = undefined
   }
 
-  /** Picks a random connected node, a near one if any answers, and begins a new watch there. */
+  /** Picks a random node, preferably in the current datacenter, and makes a new watch id. */
   private chooseNode(): PoolNode | undefined {
     const { session } = this.caller
     const { pool } = session.dispatcher()

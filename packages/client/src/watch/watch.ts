@@ -42,7 +42,7 @@ export interface WatchOptions {
   readonly from?: string | undefined
   /**
    * With 'QUORUM', the default, the watch follows the home datacenter from anywhere. With
-   * 'LOCAL_QUORUM' it follows the client's own, and goes on while that is cut off. The levels of
+   * 'LOCAL_QUORUM' it follows the client's datacenter, even while that is cut off. The levels of
    * the client and the keyspace do not apply.
    */
   readonly consistency?: WatchConsistency | undefined
@@ -59,8 +59,8 @@ export interface WatchOptions {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * Called when the client's login has ended, and new credentials may come. With it the watch waits
-   * for them without a limit; without it, for `timeoutMs`.
+   * Called when the client's login has ended and may be renewed. If this is given, the watch waits
+   * for new credentials without a limit; otherwise for `timeoutMs`.
    */
   readonly onProblem?: ((error: CassioError) => void) | undefined
   /** Ends the watch with CASSIO_ABORTED. */
@@ -91,7 +91,7 @@ export type WatchEvent<T = unknown, K = string> = {
       readonly stamp: string
       /** When the value expires, in milliseconds since the Unix epoch; absent for never. */
       readonly expiresAtMs?: number
-      /** Set when the value cannot be decoded, and with `collection`. */
+      /** Set when the value cannot be decoded, or `collection` is set. */
       readonly error?: CassioError
       /** Set instead of `value` for a collection above 4 MiB. Read it with `client.items`. */
       readonly collection?: CollectionInfo
@@ -121,10 +121,7 @@ export type ReceivedWatchEvent<T = unknown, K = string> = WatchEvent<T, K> & {
 /** A node answers after this time even when nothing has changed. */
 const WAIT_MS = 5_000
 const SILENCE_MS = 30_000
-/**
- * The latest version of this many keys is remembered, because after a change of nodes the new one
- * may repeat recent changes.
- */
+/** The latest stamps of this many keys are kept, as a new node may repeat recent changes. */
 const KEYS_MAX = 16_384
 
 /**
@@ -146,7 +143,7 @@ export class Watch<T = unknown, K = string>
   private readonly seen = new BoundedMap<StampText>({ entriesMax: KEYS_MAX })
   private events: ReceivedWatchEvent<T, K>[] = []
   private cursor: string | undefined
-  /** The time up to which all changes are known: with the unread events, and without them. */
+  /** The time up to which all changes were received. `takenMs` excludes the unread events. */
   private currentMs = Number.NEGATIVE_INFINITY
   private takenMs = Number.NEGATIVE_INFINITY
   /** The request in flight. */
@@ -259,7 +256,6 @@ export class Watch<T = unknown, K = string>
     return { done: true, value: undefined }
   }
 
-  /** Fetches the next changes. */
   private async poll(): Promise<void> {
     const { answer, currentMs } = await this.requests.next()
     this.take(answer)
@@ -269,7 +265,7 @@ export class Watch<T = unknown, K = string>
 
   private take({ place: cursor, gap, cells, marks }: WatchAnswer): void {
     // Only the last event of an answer gets the new cursor. A watch that continues from an earlier
-    // one gets the whole answer again, and misses nothing.
+    // event gets the whole answer again, and misses nothing.
     const before = this.cursor ?? cursor
     this.cursor = cursor
     if (gap !== undefined) {

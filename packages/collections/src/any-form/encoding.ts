@@ -9,12 +9,12 @@ const FIELDS_MAX = 512
 const SCORED_MAX = 128
 const ENTRY_BYTES_MAX = 64
 const INTEGERS_MAX = 512
-/** Redis stores texts up to this length together with their header. */
+/** Redis reports the encoding `embstr` for strings up to this length. */
 const EMBEDDED_BYTES_MAX = 44
 
 const INTEGER = /^(0|-?[1-9]\d{0,18})$/
 
-/** The encoding that Redis would report for a text. */
+/** Returns what OBJECT ENCODING would report in Redis for a string. */
 export function textEncoding(text: Buffer): string {
   if (isInteger(text)) return 'int'
   return text.length <= EMBEDDED_BYTES_MAX ? 'embstr' : 'raw'
@@ -39,7 +39,7 @@ export function itemsEncoding(type: DataType, present: Buffer): string {
     : 'hashtable'
 }
 
-/** Like `itemsEncoding`. It reads the elements only if they are few and short. */
+/** Like `itemsEncoding`, for a large collection. Reads the elements only if few and short. */
 export function largeEncoding(large: Collection): string {
   const type = large.type as DataType
   if (type === DataType.list) return 'quicklist'

@@ -5,7 +5,6 @@ import { MEMBER_FORM } from '../large/member-pages'
 import { SORTED_SET_FORM } from '../large/sorted-set/form'
 import { STREAM_FORM } from '../large/stream-form'
 
-/** The forms by `DataType`. */
 const FORMS: Readonly<Record<number, CollectionForm>> = {
   [DataType.list]: LIST_FORM,
   [DataType.hash]: MEMBER_FORM,

@@ -16,8 +16,9 @@ import { compareTexts, pause, runSteps, sortInSteps } from '../large/steps'
 import { StringsReply } from '../large/strings-reply'
 
 /**
- * Union, intersection and difference of sets in any form. An intersection reads its smallest set,
- * and a difference its first one; both only look these members up in the other sets.
+ * Union, intersection and difference of small and large sets. An intersection reads only its
+ * smallest set, and a difference only its first set. Both look up each member that they read in the
+ * other sets. Members are read in batches, called parts.
  */
 export type Combination = 'sinter' | 'sunion' | 'sdiff'
 
@@ -26,7 +27,7 @@ export type SetSource = Buffer | Collection | undefined
 
 /** Says where the next part of a result begins. It is valid as long as the sets do not change. */
 export interface PartCursor {
-  /** The index among the sets that are read, and how many of its members were read before. */
+  /** The index of the set that is being read. `count` of its members have been read so far. */
   readonly set: number
   readonly count: number
   /** The sort key at which a large set continues. */
@@ -36,7 +37,7 @@ export interface PartCursor {
 const FIRST_PART: PartCursor = Object.freeze({ set: 0, count: 0, from: NOTHING })
 
 interface Part {
-  /** May be empty. Those of a union may also be in other parts. */
+  /** May be empty. In a union, the same member may appear in several parts. */
   readonly members: readonly Buffer[]
   readonly next: PartCursor | undefined
 }
@@ -46,9 +47,9 @@ const PAGE_PARTS_MAX = 32
 type AnySet = Items | MemberTable
 
 export class CombinedSets {
-  /** One of the large sets. */
+  /** The first large source, if any. The combination runs as a `scan` of this collection. */
   readonly large: Collection | undefined
-  /** The sets whose members may be in the result, and those in which they are looked up. */
+  /** The members of the `read` sets are the candidates, which are looked up in `filters`. */
   private readonly read: readonly AnySet[]
   private readonly filters: readonly AnySet[]
 
@@ -76,12 +77,12 @@ export class CombinedSets {
     return this.large !== undefined && (count > 2 * page.count || bytes > 2 * page.bytes)
   }
 
-  /** @throws CassioError beyond the `ReadLimit`. */
+  /** @param alternative Advice for the error message. @throws CassioError past the `ReadLimit`. */
   members(alternative: string): Reply {
     return this.run(['members'], () => this.list(alternative))
   }
 
-  /** @returns the result as a small set; undefined if it is empty. @throws as `members`. */
+  /** Returns the result as a small set; undefined if it is empty. Throws like `members`. */
   value(alternative: string): Buffer | undefined {
     return this.run(['value'], () => this.build(alternative))
   }
@@ -110,7 +111,7 @@ export class CombinedSets {
       for (const member of part.members) {
         if (seen !== undefined && seen.size === seen.add(member.toString('latin1')).size) continue
         limit?.take(member.length)
-        // A view would keep a whole page, of which few members may be in the result.
+        // Copy the member: a view would keep its whole page in memory.
         add(limit === undefined ? member : Buffer.from(member))
       }
       cursor = part.next
@@ -129,7 +130,7 @@ export class CombinedSets {
     return yield* this.toValue(members)
   }
 
-  /** Gathers several parts if few of their members are in the result. */
+  /** Builds a page from several parts, because a filtered part may have few members left. */
   private *pageAt(first: PartCursor, limits: PageLimits): Steps<CollectionPage<PartCursor>> {
     const members = new KeySet()
     let next: PartCursor | undefined = first
@@ -190,7 +191,7 @@ export class CombinedSets {
   }
 }
 
-/** Keeps the members that a set contains, or those that it lacks. */
+/** Keeps the members that `set` contains or, if `isContained` is false, that it lacks. */
 function* filter(
   members: readonly Buffer[],
   set: AnySet,
@@ -201,7 +202,7 @@ function* filter(
   return members.filter((_, i) => (found[i] !== undefined) === isContained)
 }
 
-/** Refuses a union before anything is read, if one of its sets is too large already. */
+/** Refuses a union before any read if `set` alone exceeds the `ReadLimit`. */
 function checkFits(set: AnySet, alternative: string): void {
   if (set instanceof MemberTable) new ReadLimit(alternative).take(set.collection.bytes, set.count)
 }

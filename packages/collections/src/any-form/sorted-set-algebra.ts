@@ -20,7 +20,7 @@ export interface CombineOptions {
   readonly aggregate?: Aggregate
 }
 
-/** A small value, none, or a large collection. */
+/** A small collection's bytes, undefined for a missing key, or a large collection. */
 export type Operand = Buffer | undefined | Collection
 
 /** @returns the members that at least one source contains, sorted. */
@@ -117,7 +117,7 @@ function forEachCommon(
   })
 }
 
-/** Redis begins with the smallest source, and the sum of fractions depends on their order. */
+/** Orders the sources as Redis does, because a floating-point sum depends on the order. */
 function smallestFirst(
   sources: readonly Source[],
   { weights = [] }: CombineOptions,
@@ -127,7 +127,7 @@ function smallestFirst(
     .sort((a, b) => a.source.count - b.source.count)
 }
 
-/** Returns the members that `find` has added, sorted. */
+/** Runs `find`, and returns the members that it passed to `add`, sorted. */
 function collect(
   name: string,
   operands: readonly Operand[],
@@ -141,7 +141,7 @@ function collect(
     const found: Combined[] = []
     yield* find(sources, (member, score) => {
       limit?.take(member.length)
-      // A view would keep the whole page in memory, which the limit does not count.
+      // Copy the member: a view would keep its whole page in memory, uncounted by the limit.
       found.push({ member: large === undefined ? member : Buffer.from(member), score })
       return found.at(-1)!
     })
@@ -150,7 +150,8 @@ function collect(
 }
 
 /**
- * Runs steps on the operands: as a scan of the first large one, if there is one.
+ * Runs `steps` on the operands. If any operand is large, the steps run as a `scan` of the first
+ * large operand.
  * @throws ReplyError if an operand is neither a sorted set nor a set.
  */
 function run<Result>(

@@ -7,10 +7,10 @@ import { compareTexts, pause, sortInSteps } from '../large/steps'
 import { ScoredItems } from '../scored-items'
 import { wholeValue } from './whole-value'
 
-/** An element, and what it is sorted by. Strings hold bytes as latin1. */
+/** An element for SORT, with its sort key. Strings hold bytes as latin1. */
 interface Sortable {
   readonly element: string
-  /** A number or a text. Undefined if the text does not exist; such elements come first. */
+  /** The sort key, a number or a text. Elements whose sort key is undefined come first. */
   readonly by: number | string | Buffer | undefined
 }
 
@@ -30,9 +30,9 @@ export function sortSourceOf(present: Buffer | undefined): SortSource {
 }
 
 /**
- * Reads a large collection, within a scan.
- * @param isOrdered Whether the members of a set must be in the order of the small form.
- * @throws CassioError beyond the `ReadLimit`.
+ * Reads a whole large collection for SORT. Runs inside `Collection.scan`.
+ * @param isOrdered Whether to sort a set's members by their bytes, as a small set stores them.
+ * @throws CassioError if the collection exceeds the `ReadLimit`.
  */
 export function* readSortSource(large: Collection, isOrdered: boolean): Steps<SortSource> {
   if (large.type === DataType.hash || large.type === DataType.stream) throw wrongType()
@@ -46,9 +46,9 @@ export function* readSortSource(large: Collection, isOrdered: boolean): Steps<So
 }
 
 /**
- * Elements with equal numbers are sorted by their bytes. Elements with equal texts keep their
- * order.
- * @param large The collection whose scan this is a part of, if any.
+ * Sorts elements by the key that `byOf` returns. Elements with equal numeric keys are sorted by
+ * their bytes. Elements with equal text keys keep their order.
+ * @param large The collection whose `scan` runs this sort, if any.
  */
 export function* sorted(
   large: Collection | undefined,

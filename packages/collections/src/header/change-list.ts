@@ -10,7 +10,7 @@ export interface ElementChange {
   readonly stamp: StampText
 }
 
-/** Returns the size of a number of variable length: seven bits in each byte. */
+/** Returns the size of a varint, which has seven bits in each byte. */
 export function varintBytes(number: number): number {
   let bytes = 1
   for (let rest = number >>> 7; rest > 0; rest >>>= 7) bytes += 1
@@ -24,16 +24,16 @@ export function changeBytes({ name, value }: ElementChange): number {
 }
 
 /**
- * The changes that a header lists: the last one of each element.
+ * The element changes that a large collection's header lists: the last change of each element.
  *
- * Commands that run one after the other share a list, and each of their headers remembers how long
- * the list's log was. So a command costs the same however many came before it. Only a command that
- * continues from an earlier header, because the later ones were undone, makes a copy.
+ * Consecutive commands share one list and append to its log. Each command's header remembers only
+ * the log's length, so a command's cost does not depend on how many came before it. The list is
+ * copied only when a command continues from an earlier header, because later commands were undone.
  */
 export class ChangeList {
-  /** All changes that were added, with stamps that never fall. */
+  /** Every change that was added, in order. The stamps never decrease. */
   readonly log: ElementChange[] = []
-  /** The sum of `changeBytes`. */
+  /** The sum of `changeBytes` over the last change of each element. */
   bytes = 0
   private readonly last = new KeyMap<ElementChange>()
   /** Built when a range is first read. */

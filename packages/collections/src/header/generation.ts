@@ -21,7 +21,8 @@ const FIRST_CELL = '\0'
 
 /**
  * The cells of one large collection, from when it became large until its key is deleted or
- * overwritten. Their keys are colocated: token, id, and the element's name.
+ * overwritten. Each cell's key consists of a token, which selects the partition, the generation's
+ * id, and the element's name. All cells are therefore in the same partition.
  *
  * The **first cell** has the name 0. Its value is the user's key, so that dead generations can be
  * found and removed. It is created before any other cell is written, and changed only by atomic
@@ -31,8 +32,9 @@ export class Generation {
   private start: Buffer | undefined
 
   /**
-   * @param id 16 bytes as latin1: when the collection became large, and random bytes.
-   * @param keyspaceId That of the header's key. A header does not store it, and never leaves it.
+   * @param id 16 bytes as latin1: the time at which the collection became large, then random bytes.
+   * @param keyspaceId The keyspace of the header's key. It is not stored in the header, because a
+   * header never moves to another keyspace.
    */
   constructor(
     readonly token: number,
@@ -40,7 +42,7 @@ export class Generation {
     readonly keyspaceId: number = 0,
   ) {}
 
-  /** The bytes with which all its keys begin. */
+  /** The prefix of all keys of this generation. */
   get prefix(): Buffer {
     this.start ??= colocatedKey(this.token, Buffer.from(this.id, 'latin1'), this.keyspaceId)
     return this.start
@@ -58,7 +60,7 @@ export class Generation {
     return key
   }
 
-  /** Returns the plain cell that holds a change, under the change's own stamp. */
+  /** Encodes a change as an ordinary cell that carries the change's own stamp. */
   cellOf({ name, value, stamp }: ElementChange): Buffer {
     const bytes = value ?? NOTHING
     const cell = Buffer.allocUnsafe(cellBytesOf(name, bytes))
@@ -68,14 +70,14 @@ export class Generation {
     return cell
   }
 
-  /** Returns the first cell of a generation that no other operation can know yet. */
+  /** Encodes the first cell. Only for a new generation, which no other operation can know yet. */
   newFirstCell(key: Buffer): Buffer {
     const stamp = Buffer.from(this.id, 'latin1').toString('hex')
     return this.cellOf({ name: FIRST_CELL, value: key, stamp })
   }
 }
 
-/** Returns the value of a first cell whose generation belongs to this key. */
+/** Returns the value that the first cell holds for the user's key `key`. */
 export function firstCellValue(key: Buffer): StoredValue {
   return { kind: ValueKind.bytes, bytes: Buffer.from(key), expiryMs: 0 }
 }

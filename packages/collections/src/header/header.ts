@@ -31,34 +31,37 @@ export interface HeaderFields {
   readonly summary: Buffer
 }
 
-/** Changes with the same stamp form a group, which begins with the stamp and their number. */
+/** Changes with equal stamps are stored as a group, after the stamp and a 4-byte count. */
 const GROUP_BYTES = STAMP_BYTES + 4
 
 /**
- * One version of a large collection. It is immutable. Its changes are decoded, and its bytes are
- * encoded, only when they are needed: of all versions that a round makes, only the last is stored.
+ * The value under a large collection's key: the collection's size and summary, and the latest
+ * element changes, whose cells may not be written yet. A `Header` is one immutable version.
+ *
+ * Decoding and encoding are lazy, because one Paxos round may run many commands, and only the
+ * version after the last command is stored.
  * @see docs/internals/formats/collections.md
  */
 export class Header {
   private constructor(
     readonly fields: HeaderFields,
-    /** The size of the listed changes, without their stamps if the header is not encoded. */
+    /** The size of the listed changes. Includes their stamps only in a decoded header. */
     readonly listedBytes: number,
     private list: ChangeList | undefined,
-    /** The length of the list's log that belongs to this version. */
+    /** How many entries of `list.log` belong to this version. */
     private length: number,
     private stored: Buffer | undefined,
   ) {}
 
-  /** @param changes Its later changes do not count. */
+  /** Changes that are added to `changes` later are not part of this header. */
   static of(fields: HeaderFields, changes: ChangeList): Header {
     return new Header(fields, changes.bytes, changes, changes.log.length, undefined)
   }
 
   /**
    * @param stored Must not be changed afterwards.
-   * @param key The header's key. Without it, the keys of its elements are those of keyspace 0.
-   * @throws RangeError if it is no header.
+   * @param key The header's key, which gives the keyspace of the elements. Default: keyspace 0.
+   * @throws RangeError if `stored` is not a valid header.
    */
   static decode(stored: Buffer, key?: Buffer): Header {
     const { type, count, bytes } = collectionSizeOf(stored)
@@ -82,7 +85,7 @@ export class Header {
     return new Header(fields, listedBytes, undefined, 0, stored)
   }
 
-  /** The listed changes. A command may add to them: see `ChangeList`. @throws RangeError. */
+  /** The listed changes; a command may append to them. @throws RangeError if they are invalid. */
   get changes(): ChangeList {
     if (this.list === undefined) {
       this.list = decodeChanges(this.stored!, this.stored!.length - this.listedBytes)
@@ -92,7 +95,7 @@ export class Header {
     return this.list
   }
 
-  /** The size of `encoded`, without the stamps of changes. */
+  /** The size of `encoded`, without encoding. May leave out stamps: see `listedBytes`. */
   get size(): number {
     return HeaderField.summary + this.fields.summary.length + this.listedBytes
   }
@@ -108,7 +111,7 @@ export class Header {
   }
 }
 
-/** A value whose bytes are a header. They are encoded when they are first read. */
+/** A stored value that holds a header. The header is encoded when `bytes` is first read. */
 export class HeaderValue implements StoredValue {
   readonly kind = HEADER_KIND
 
@@ -149,7 +152,7 @@ function encode(fields: HeaderFields, changes: readonly ElementChange[]): Buffer
   out.writeUInt32BE(generation.token, HeaderField.token)
   writeLatin1(out, HeaderField.generation, generation.id)
   out.write(fields.latest + fields.written, HeaderField.latest, 'hex')
-  // After a loss of data, more elements may be removed than were counted.
+  // The counts can be negative after data loss, if more elements were removed than counted.
   out.writeUIntBE(Math.max(0, fields.count), HeaderField.count, 6)
   out.writeUIntBE(Math.max(0, fields.bytes), HeaderField.bytes, 6)
   out.writeUInt16BE(summary.length, HeaderField.summaryBytes)

@@ -1,7 +1,7 @@
 /** A chunk is split at this length, so an insertion moves at most this many names. */
 const CHUNK_MAX = 512
 
-/** Names as latin1, which sort like their bytes. */
+/** The names in [lower, upper). They are latin1 strings, which sort like their bytes. */
 export interface NameRange {
   readonly lower: string
   readonly upper: string

@@ -13,24 +13,25 @@ export interface CollectionPage<Cursor = Buffer> {
 /** Converts between the two forms of a data type: one value, and a header with elements. */
 export interface CollectionForm {
   /**
-   * Adds the items of a small collection. Appending all pages of a collection to an empty one, in
-   * order, gives an equal collection. It reads nothing from a target without a summary and a count,
-   * which is new.
-   * @throws RangeError if `small` is invalid; CassioError CASSIO_INVALID if it cannot follow.
+   * Adds the items of a small collection to `target`. Appending all pages of a collection, in
+   * order, to an empty collection gives an equal collection. If `target` is new (it has no summary
+   * and a count of 0), no element is read.
+   * @throws RangeError if `small` is invalid; CassioError CASSIO_INVALID if its stream entries do
+   * not come after those of `target`.
    */
   append(target: Collection, small: Buffer): void
   /**
-   * Reads a page. With no cursor and no limits it returns the value that the commands would have
-   * built in the small form. A cursor stays valid when the collection changes: an item that is
-   * there from the first page to the last is returned, unless it was moved.
+   * Reads a page. With no cursor and no limits, the page is the whole collection in its small form.
+   * A cursor stays valid when the collection changes: an item that exists from the first page to
+   * the last is returned, unless it was moved.
    * @param cursor Comes from a client, so it may be any bytes.
-   * @param limits The page ends with the item that reaches one of them.
+   * @param limits The page ends with the item that reaches either limit.
    * @throws CassioError CASSIO_INVALID for a cursor that no page has returned.
    */
   page(source: Collection, cursor: Buffer | undefined, limits: PageLimits): Steps<CollectionPage>
   /**
-   * Deletes up to `TIDY_ELEMENTS_MAX` elements that a trim has left behind. Commands see the same
-   * items afterwards. If there are none, it reads and changes nothing.
+   * Deletes up to `TIDY_ELEMENTS_MAX` elements that a trim has left behind. Commands see no
+   * difference. If there are no such elements, nothing is read or changed.
    * @returns whether more are left.
    */
   tidy?(collection: Collection): boolean
@@ -46,5 +47,5 @@ export interface PageLimits {
   readonly isReverse?: boolean
 }
 
-/** Returns the form of a `DataType`. Undefined if its collections always stay one value. */
+/** Returns the converter for a `DataType`; undefined if the type has no large form. */
 export type CollectionForms = (type: number) => CollectionForm | undefined

@@ -1,24 +1,27 @@
 import { CassioError } from '@cassiopeia/protocol'
 
 /**
- * A large collection as commands see it: a count, a summary, and a sorted map of elements. The
- * data types give meaning to names, values and summary. This folder knows nothing of them.
+ * A large collection as commands see it: a count, a summary, and a sorted map of elements, each of
+ * which is stored in its own cell. This interface is the same for all data types. The other files
+ * of this folder implement the types, and give meaning to the names, the values and the summary.
  *
- * Commands are synchronous, but elements lie on other nodes. So **a command may be given guesses**:
- * what this node's replica has, or nothing at all. Afterwards the guesses are compared with a
- * quorum's cells. If one was wrong, the result is discarded, even if it is an error, and the
- * command runs again. Three rules follow for commands:
+ * Commands are synchronous, but the elements may be on other nodes. So **a read may return a
+ * guess**: what this node's replica has, or nothing at all. After the command, the guesses are
+ * compared with a quorum's cells. If a guess was wrong, the result is discarded, even if it is an
+ * error, and the command runs again. Three rules follow for commands:
  *
- * 1. A command has no effect but on its collections and its result.
- * 2. It ends on any elements. If they contradict the count or each other, it throws `inconsistent`.
- * 3. Each read that depends on an earlier one may cost a round trip. Independent reads share one.
+ * 1. A command has no side effects. It only changes its collections and returns a result.
+ * 2. A command must terminate whatever elements it reads. If they contradict the count or each
+ *    other, it throws `inconsistent()`.
+ * 3. Each read that depends on an earlier read may cost a round trip. Independent reads share one
+ *    round trip.
  */
 export interface Collection {
   /** A `DataType`. */
   readonly type: number
-  /** The number of the user's items. The data type keeps it, like `bytes`. */
+  /** The number of the user's items. The data type's commands maintain `count` and `bytes`. */
   count: number
-  /** The size of their names and values. */
+  /** The total size of the items' names and values. */
   bytes: number
   /** The data type's own fields, at most 64 KiB. Replace the buffer; never change its bytes. */
   summary: Buffer
@@ -26,29 +29,29 @@ export interface Collection {
   readonly isChanged: boolean
 
   /**
-   * @param name The element's kind, 1 to 255, and up to 4 KiB more.
+   * @param name One byte for the element's kind (1 to 255), followed by up to 4 KiB.
    * @returns bytes that stay valid, and that must not be changed.
    * @throws CassioError CASSIO_VALUE_TOO_LARGE if the operation has read too much: use `scan`.
    */
   get(name: Buffer): Buffer | undefined
-  /** Returns `limit` elements, or all that the range has if it has fewer. @throws as `get`. */
+  /** Returns the first `limit` elements of the range, or all if fewer. Throws like `get`. */
   range(range: ElementRange): Element[]
   /**
    * Sets an element without reading it. The value is not copied.
    * @throws CassioError CASSIO_VALUE_TOO_LARGE if the header cannot list any more changes.
    */
   put(name: Buffer, value: Buffer): void
-  /** Deletes an element without reading it. @throws as `put`. */
+  /** Deletes an element without reading it. Throws like `put`. */
   delete(name: Buffer): void
 
   /**
-   * Runs a function that reads any number of elements, and changes none. A short one runs
-   * immediately. A long one ends the command by an exception, and continues in the background, page
-   * by page. The command then runs again, and gets its result.
+   * Runs a read-only generator, `steps`, that may read any number of elements. A short scan
+   * completes immediately. A long scan aborts the command with an exception, and continues in the
+   * background, page by page. The command then runs again, and this call returns the scan's result.
    *
-   * @param inputs All that the result depends on besides this collection, including other
-   *   collections that `steps` reads. The first should name the function.
-   * @param steps May be called twice. It reads by `pageOf` and `valuesOf` only.
+   * @param inputs Everything that the result depends on besides this collection, including other
+   * collections that `steps` reads. The first input should name the function.
+   * @param steps May be called twice. It must read only through `pageOf` and `valuesOf`.
    * @returns a result that must not be changed, because a later run may get it again.
    */
   scan<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result
@@ -59,7 +62,7 @@ export interface Element {
   readonly value: Buffer
 }
 
-/** The names from `lower` to below `upper`. */
+/** The names in [lower, upper). */
 export interface ElementRange {
   readonly lower: Buffer
   readonly upper: Buffer
@@ -70,12 +73,11 @@ export interface ElementRange {
 
 export type ScanInput = Collection | Buffer | string | number | bigint | boolean | undefined
 
-/** One read of a scan. */
 export type ScanRead =
   | { readonly collection: Collection; readonly range: ElementRange }
   | { readonly collection: Collection; readonly names: readonly Buffer[] }
 
-/** A function that can be suspended at each read. It should work for a millisecond between two. */
+/** A scan that is suspended at each read. It should work about a millisecond between reads. */
 export type Steps<Result> = Generator<ScanRead, Result, unknown>
 
 /** A scan reads at most this many elements at a time. */
@@ -129,14 +131,14 @@ export function bytesOf(elements: readonly Element[]): number {
 
 const ZERO = Buffer.alloc(1)
 
-/** Returns the lowest name above this one. */
+/** Returns the lowest possible name above `name`. */
 export function nameAfter(name: Buffer): Buffer {
   return Buffer.concat([name, ZERO])
 }
 
 /**
- * The error for elements that contradict their header. Usually they were guessed, and the command
- * runs again. A client sees it only after replicas were lost with their data.
+ * The error for elements that contradict their header. Usually the elements were wrong guesses, and
+ * the command runs again. A client sees the error only if replicas have lost data.
  */
 export function inconsistent(): CassioError {
   return new CassioError('CASSIO_CORRUPT', 'some elements of the collection are missing', {

@@ -1,7 +1,8 @@
 import { sha256Hex } from '@cassiopeia/protocol'
 
 /**
- * The first byte of an element's name. 0 is the generation's first cell.
+ * An element's name begins with one of these bytes. 0 is reserved for the cell that holds the
+ * user's key (see `Generation`).
  * @see docs/internals/formats/collections.md
  */
 export const ElementKind = Object.freeze({
@@ -16,17 +17,17 @@ export const ElementKind = Object.freeze({
   sweep: 9,
 })
 
-/** A longer name of a user is cut off in an element's name, and followed by its SHA-256. */
+/** In an element's name, a longer field or member is truncated and followed by its SHA-256. */
 export const WHOLE_NAME_BYTES_MAX = 1_024
 
-/** Returns a user's name as it appears in the names of elements. */
+/** Returns a field, member or other user-given name as it appears in an element's name. */
 export function shortName(name: Buffer): Buffer {
   if (name.length <= WHOLE_NAME_BYTES_MAX) return name
   const digest = Buffer.from(sha256Hex(name), 'hex')
   return Buffer.concat([name.subarray(0, WHOLE_NAME_BYTES_MAX), digest])
 }
 
-/** Returns the element's value for a member's data. It begins with the member if that is long. */
+/** Returns the value of a member's element: `data`, after the whole member if that is long. */
 export function memberValue(member: Buffer, data: Buffer): Buffer {
   if (member.length <= WHOLE_NAME_BYTES_MAX) return data
   const length = Buffer.allocUnsafe(4)
@@ -35,8 +36,8 @@ export function memberValue(member: Buffer, data: Buffer): Buffer {
 }
 
 /**
- * Returns the member that `shortName` and `memberValue` were given.
- * @param at The offset of the member's `shortName`, which ends the name.
+ * Recovers the whole member from an element that was built with `shortName` and `memberValue`.
+ * @param at The offset in `name` of the member's `shortName`, which runs to the end of `name`.
  */
 export function memberIn(name: Buffer, value: Buffer, at: number): Buffer {
   return isCutOff(name, at) ? value.subarray(4, 4 + value.readUInt32BE(0)) : name.subarray(at)

@@ -8,7 +8,7 @@ import { MemberTable, memberOf, valueOfField } from './member-table'
 import { ReadLimit } from './read-limit'
 import { StringsReply } from './strings-reply'
 
-/** Large hashes. The functions take and return what those of small hashes do. */
+/** Large hashes. Arguments and replies are as for the small hashes in `../hash.ts`. */
 
 const ALTERNATIVE = 'read the hash in pages with HSCAN'
 
@@ -94,7 +94,7 @@ function listOf(hash: Collection, name: string, itemOf: (element: Element) => Bu
     yield* new MemberTable(hash).visitAll((element) => {
       const item = itemOf(element)
       limit.take(item.length, 0)
-      // A view would keep the whole page, with the half that the limit does not count.
+      // Copy the item: a view would keep the whole page in memory, uncounted by the limit.
       items.add(Buffer.from(item))
     })
     return items.finish()

@@ -13,29 +13,32 @@ import {
 import { ListReader, locationIn } from './list-reader'
 import { ListTree, type Point, runOf } from './list-tree'
 
-/** A run takes no more pushes at these sizes. A trim reads at most half a run for its size. */
+/** Pushes stop extending a run at these sizes, because a trim may have to read half a run. */
 const RUN_ELEMENTS_MAX = 1_024
 const RUN_BYTES_MAX = 1024 * 1024
-/** A command deletes the cells of this many elements that it removes. Others are deleted later. */
+/** A command deletes up to this many cells of the elements it removes. The rest go later. */
 const OWN_DELETES_MAX = 1_024
-/** Each change also deletes this many cells of earlier ones. A script may make thousands. */
+/** Each change also deletes this many leftover cells. One script may make thousands of changes. */
 const LATER_DELETES = 16
-/** A push deletes a cell for each that it adds, up to this number, so that the space is bounded. */
+/** A push deletes one leftover cell per added element, up to this many, to bound wasted space. */
 const PUSH_DELETES_MAX = 65_536
 
 /**
- * A large list during one command. Each element has a cell, and the list is a sequence of runs of
- * cells, which knows the number and size of the elements in each (a piece table).
+ * A large list during one command. Each element has a cell, named by the element's position. The
+ * list is a piece table: a sequence of runs of consecutive cells, where each run records the number
+ * and the size of its elements.
  *
- * - A push extends the run at its end, which is in the summary.
- * - Removing elements splits runs, and moves those in between to a second sequence, `removed`.
- *   Their cells are deleted from its front. No push uses a position within its bounds, so a delete
- *   never hits a later element, and a push never uncovers an earlier one.
- * - An insert splits a run, and adds one with a single cell that is named by a new id.
+ * - A push extends the first or the last run. Both are stored in the header's summary.
+ * - A removal splits the runs at its ends, and moves the runs in between to a second sequence,
+ *   `removed`. The cells of that sequence are deleted gradually, from its front. Pushes avoid the
+ *   range of positions that `removed` covers, so a deferred delete never hits a newer element, and
+ *   a push never uncovers a removed element.
+ * - An insert splits a run, and adds a run of one cell. That cell is named by a new id instead of a
+ *   position.
  *
  * No element ever moves. Counting the gaps in fixed blocks of positions was rejected: an insert
- * would move elements, a trim would read all that it removes for their size, and one stuck job
- * would keep a count for every block that its queue has passed since.
+ * would move elements, a trim would have to read all removed elements to learn their size, and in a
+ * queue one stuck job would keep a count alive for every block that the queue has passed since.
  */
 export class LargeList {
   private readonly summary: ListSummary
@@ -131,14 +134,14 @@ export class LargeList {
   }
 
   /**
-   * Ends a command that has changed the list.
-   * @param deletes How many cells of removed elements to delete at most.
+   * Writes the changed list back to the collection. Call it at the end of a command.
+   * @param deletes The most cells of removed elements to delete.
    */
   save(deletes: number = this.deletesDue()): void {
     const { collection, summary, tree } = this
     collection.count = countOf(summary.parts)
     collection.bytes = bytesOf(summary.parts)
-    // The key is deleted with its last element, and that ends all cells of the generation.
+    // An empty list's key is deleted, and all its cells die with the key.
     if (collection.count === 0) return
     this.deleteRemoved(deletes)
     summary.parts = tree.pack(summary.parts)
@@ -170,7 +173,7 @@ export class LargeList {
     removed.splice(0, at)
   }
 
-  /** Returns bounds of all positions that have a cell. */
+  /** Returns the range of positions that have a cell, including cells of removed elements. */
   private bounds(): { readonly lower: number; readonly upper: number } {
     const { summary, tree } = this
     const [first, last] = [tree.first(summary.parts), tree.last(summary.parts)]

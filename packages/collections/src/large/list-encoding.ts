@@ -3,13 +3,13 @@ import { inconsistent } from './collection'
 import { ElementKind } from './element-names'
 
 /**
- * A part of a large list. With height 0 it is a *run*: elements in consecutive cells. Otherwise it
- * is a *node*: a cell that lists parts whose height is lower by one.
+ * A part of a large list's B-tree. A part of height 0 is a *run*: elements in consecutive cells. A
+ * higher part is a *node*: a cell that lists the parts one level below.
  * @see docs/internals/formats/collections.md
  */
 export interface Part {
   readonly height: number
-  /** The position of its first element. An inserted element has that of the next pushed one. */
+  /** The first element's position. An inserted element shares the next pushed one's position. */
   readonly start: number
   readonly count: number
   readonly bytes: number
@@ -17,27 +17,27 @@ export interface Part {
   readonly id: number
 }
 
-/** The fields of a list's header. */
+/** The list-specific fields of the collection's header. */
 export interface ListSummary {
   /** The elements, from left to right. The first and the last part are runs. */
   parts: Part[]
   /** Elements that are no longer in the list, but whose cells are not deleted yet. */
   removed: Part[]
-  /** The positions of all `removed` elements lie from `lower` to below `upper`. */
+  /** The positions of all `removed` elements lie in [lower, upper). */
   lower: number
   upper: number
   lastId: number
 }
 
 /**
- * The position of a new list's first element. Ids, which count from 1, never get this far, and
- * twice the distance of any two positions is a safe integer.
+ * The position of a new list's first element. Ids count from 1 and never get this high, so they
+ * cannot collide with positions. Twice the distance between any two positions is a safe integer.
  */
 export const ORIGIN: number = 2 ** 51
 const PART_NUMBERS = 5
 /** Enough for 53 bits. */
 const VARINT_BYTES_MAX = 8
-/** Most numbers are encoded here first, which saves a pass that finds their length. */
+/** Varints are first encoded into this buffer, which saves a pass to find their total length. */
 const SCRATCH = Buffer.alloc(4 * 1024)
 
 /** Returns the name of the cell with a run's element number `index`. */
@@ -57,11 +57,11 @@ function nameOf(kind: number, number: number): Buffer {
   return name
 }
 
-/** The fields of encoded summaries. In a pipeline or a script, the next command needs them again. */
+/** Caches decoded summaries, which the next command of a pipeline or script needs again. */
 const decoded = new WeakMap<Buffer, ListSummary>()
 
 function copyOfSummary({ parts, removed, lower, upper, lastId }: ListSummary): ListSummary {
-  // The bounds are stored only with removed elements.
+  // As in the encoding, the bounds are kept only while `removed` is not empty.
   return removed.length > 0
     ? { parts: parts.slice(), removed: removed.slice(), lower, upper, lastId }
     : { parts: parts.slice(), removed: [], lower: ORIGIN, upper: ORIGIN, lastId }
@@ -99,7 +99,7 @@ export function encodeSummary(summary: ListSummary): Buffer {
 
 /**
  * Returns the parts that a node's cell lists.
- * @throws CassioError CASSIO_CORRUPT if they do not add up to the node.
+ * @throws CassioError CASSIO_CORRUPT if their heights or counts do not match `node`.
  */
 export function decodeNode(node: Part, cell: Buffer | undefined): Part[] {
   if (cell === undefined) throw inconsistent()
@@ -128,7 +128,7 @@ export function bytesOf(parts: readonly Part[]): number {
   return sum
 }
 
-/** A start is stored as its distance from the previous one, with the sign in the lowest bit. */
+/** Each `start` is stored as a zigzag-encoded delta from the previous part's `start`. */
 function addParts(numbers: number[], parts: readonly Part[]): void {
   let previous = ORIGIN
   for (const { height, start, count, bytes, id } of parts) {
@@ -150,7 +150,7 @@ function partsIn(numbers: readonly number[], from: number, to: number): Part[] {
   return parts
 }
 
-/** Seven bits in each byte, the lowest first. Shifts would cut a number off at 32 bits. */
+/** Encodes varints, low bits first. Large numbers are divided, since shifts are 32-bit. */
 function varintsOf(numbers: readonly number[]): Buffer {
   const bytesMax = numbers.length * VARINT_BYTES_MAX
   const bytes = bytesMax <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafe(bytesMax)

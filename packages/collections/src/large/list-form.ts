@@ -47,8 +47,9 @@ function* cursorAt(reader: ListReader, next: number): Steps<Buffer> {
 }
 
 /**
- * Returns the index at which a cursor goes on. Inserted elements with the same position have no
- * order of their own. If the cursor names one that is gone, it goes on with the first of them.
+ * Returns the list index at which a cursor continues. Several inserted elements may share a
+ * position, and their ids say nothing about their order. So if the cursor names an inserted element
+ * that is gone, paging continues with the first inserted element at that position.
  */
 function* indexAt(reader: ListReader, count: number, cursor: Buffer): Steps<number> {
   if (cursor.length !== CURSOR_BYTES) throw new CassioError('CASSIO_INVALID', 'invalid cursor')

@@ -9,11 +9,11 @@ import {
 } from './collection'
 import { decodeNode, elementName, nodeName, type Part } from './list-encoding'
 
-/** From this many consecutive cells on, one range costs less than reading each by its name. */
+/** For this many consecutive cells or more, a range read costs less than reading them by name. */
 const RANGE_ELEMENTS_MIN = 8
 /** Shorter runs are read together with their neighbours, since each read may be a round trip. */
 const LONG_RUN_ELEMENTS = 64
-/** One read by names takes no further runs once those that it has are this large. */
+/** A read by names adds no more runs once its runs total this many bytes. */
 const NAMED_BYTES_MAX = 1024 * 1024
 
 /** Where an element is: it is number `index` of the part `parts[at]`. */
@@ -44,8 +44,8 @@ export function locationIn(parts: readonly Part[], wanted: number, before = 0): 
 }
 
 /**
- * Reads a large list by index. It asks only for cells that hold elements, so it passes no
- * tombstones. Its generators are steps of a `Collection.scan`.
+ * Reads a large list by index. It asks only for cells that hold elements, so it never has to skip
+ * tombstones. Its generator methods must run inside `Collection.scan`.
  */
 export class ListReader {
   /** The node that a scan has read last, for each height. */
@@ -56,7 +56,7 @@ export class ListReader {
     private readonly root: readonly Part[],
   ) {}
 
-  /** Finds the run with an element, outside a scan. */
+  /** Finds the run that contains the element at `index`. For use outside a scan. */
   locate(index: number): Location {
     let location = locationIn(this.root, index)
     while (location.part.height > 0) {
@@ -81,7 +81,7 @@ export class ListReader {
     return location
   }
 
-  /** Returns the index of the last run that starts before a position, or 0. */
+  /** Returns the list index of the last run that starts before `position`, or 0. */
   *runBefore(position: number): Steps<number> {
     for (let parts = this.root, index = 0; ; ) {
       let at = 0

@@ -9,10 +9,10 @@ import {
   type Part,
 } from './list-encoding'
 
-/** A summary lists at most this many parts of a sequence, since every command decodes it. */
+/** The most parts that a tree's root may have. Every command decodes the root. */
 export const ROOT_PARTS_MAX = 12
 const NODE_PARTS_MAX = 64
-/** Fewer parts are joined with those of a neighbour, if they have one. */
+/** Fewer parts than this get no node of their own, but are merged with a neighbour's parts. */
 const NODE_PARTS_MIN = 16
 
 /** A boundary between two elements: the number and the size of all elements to its left. */
@@ -22,14 +22,16 @@ export interface Point {
 }
 
 /**
- * Changes sequences of parts, which are B-trees with their root in the summary.
+ * Edits the B-trees of a large list. A tree's root is an array of parts in the header's summary.
  *
- * A command first *opens* the nodes that it needs: their parts replace them in the root. It then
- * changes only the root. At last `pack` makes the root short again, by writing new nodes from the
- * lowest height upwards. So splitting, joining and cutting off subtrees need no code of their own.
+ * 1. A command *opens* the nodes that it needs: each is replaced in the root by its child parts.
+ * 2. The command changes only the root.
+ * 3. `pack` shrinks the root again, by writing new nodes from the lowest height upwards.
+ *
+ * So splitting, joining and cutting off subtrees need no code of their own.
  */
 export class ListTree {
-  /** The ids of opened nodes. New nodes use them again, which saves tombstones. */
+  /** The ids of opened nodes. New nodes reuse these ids, which saves tombstones. */
   private readonly freeIds: number[] = []
 
   constructor(
@@ -77,7 +79,7 @@ export class ListTree {
       } else if (part.height > 0) pending.push(...this.open(part).reverse())
       else {
         const count = point.index - index
-        // An offset that comes from wrong guesses may lie outside the run.
+        // If reads returned wrong guesses (see `Collection`), the offset may lie outside the run.
         const bytes = Math.max(0, Math.min(part.bytes, point.offset - offset))
         pending.push(
           runOf(part.start + count, part.count - count, part.bytes - bytes),
@@ -101,7 +103,7 @@ export class ListTree {
     return [first!, ...middle, last!]
   }
 
-  /** Deletes the opened nodes that were not used again. */
+  /** Deletes the cells of opened nodes whose ids were not reused. */
   close(): void {
     while (this.freeIds.length > 0) this.collection.delete(nodeName(this.freeIds.pop()!))
   }
@@ -111,7 +113,7 @@ export class ListTree {
     return decodeNode(node, this.collection.get(nodeName(node.id)))
   }
 
-  /** Opens neighbours until each stretch of parts with the lowest height can fill a node. */
+  /** Opens neighbouring nodes until each stretch of parts of `height` is enough for a node. */
   private widened(parts: readonly Part[], height: number): Part[] {
     const result: Part[] = []
     const pending = parts.toReversed()
@@ -134,7 +136,7 @@ export class ListTree {
     return result
   }
 
-  /** Replaces each stretch of parts with the lowest height by nodes of equal size. */
+  /** Replaces each stretch of parts of `height` by nodes of about equal size. */
   private grouped(parts: readonly Part[], height: number): Part[] {
     const result: Part[] = []
     for (let from = 0; from < parts.length; ) {

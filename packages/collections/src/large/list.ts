@@ -74,7 +74,7 @@ export function lrem(collection: Collection, count: number, element: Buffer): nu
   if (found.length === 0) return 0
   const points: Point[] = []
   for (const point of search.isFromEnd ? found.toReversed() : found) {
-    // Neighbours are removed as one piece.
+    // Adjacent matches are removed as one piece.
     if (points.at(-1)?.index === point.index) points.pop()
     else points.push(point)
     points.push(after(point, element))
@@ -171,7 +171,7 @@ function* collect(
   yield* list.reader().visit(span, visit, { isReverse })
 }
 
-/** Returns the point before an element. It reads the shorter side of the run that this lies in. */
+/** Returns the point before `index`. For its offset, reads the shorter side of the run. */
 function pointAt(list: LargeList, index: number): Point {
   const { collection } = list
   if (index === 0) return START

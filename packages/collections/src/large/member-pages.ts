@@ -17,13 +17,13 @@ import {
 import { ITEM_BYTES, READ_BYTES_MAX } from './read-limit'
 import { compareTexts, pause, sortInSteps } from './steps'
 
-/** A step copies this many items into a page: about a millisecond. */
+/** `page` pauses after copying this many items, which takes about a millisecond. */
 const STEP_ITEMS = 8_192
 
-/** The form of hashes and of sets. A page's cursor is a position, as that of HSCAN and SSCAN. */
+/** Pages of large hashes and sets. The cursor is a member's hash (position), as in HSCAN. */
 export const MEMBER_FORM: CollectionForm = Object.freeze({ append, page })
 
-/** Returns a page of HSCAN or SSCAN. It ends early rather than exceed what a command may read. */
+/** Returns a page of HSCAN or SSCAN. The page ends early if it reaches `READ_BYTES_MAX`. */
 export function scanMembers(
   collection: Collection,
   request: ScanRequest,
@@ -89,11 +89,11 @@ function* page(
 }
 
 /**
- * Visits the members from a position on, until a limit is reached. Members that share a position
- * are on the same page, because a cursor cannot point between them.
+ * Visits members from the position `cursor` on, until a limit is reached. Members that share a
+ * position are on the same page, because a cursor cannot point between them.
  *
- * @param visit Returns how many bytes the element counts.
- * @returns the position of the next page; 0 after the last one.
+ * @param visit Returns how many bytes the element counts towards `limits.bytes`.
+ * @returns the position of the next page; 0 after the last page.
  */
 export function* visitPage(
   table: MemberTable,

@@ -7,13 +7,14 @@ import { ReadLimit } from './read-limit'
 import { pause } from './steps'
 
 /**
- * Random members of a large hash or set. A pick reads a window of members from a random position,
- * and takes some of them. The first member alone would favour those that follow a wide gap; the
- * gaps before a whole window differ much less. Redis picks from its hash tables in the same way.
- * Picks from few members, and picks of a large share, read all members and are exact.
+ * Picks random members of a large hash or set, whose members are stored in hash order. A pick reads
+ * a window of consecutive members from a random hash, and takes some of them. Taking just the first
+ * member would favour members that follow a wide gap between hashes; a window evens this out. Redis
+ * picks from its hash tables in the same way. If the table is small, or a large share of it is
+ * wanted, all members are read and the pick is exactly uniform.
  */
 
-/** A window has at least this many members, and `WINDOW_FACTOR` for each one that is taken. */
+/** A window has at least this many members, and at least `WINDOW_FACTOR` per member taken. */
 const WINDOW_MIN = 8
 const WINDOW_FACTOR = 4
 /** One command aims at this many windows at most, because each may cost a round trip. */
@@ -21,14 +22,14 @@ const WINDOWS_MAX = 16
 /** A table of at most this many members is read whole. */
 const WHOLE_MAX = 32
 
-/** A step of a scan makes this many picks. */
+/** `repeated` pauses after this many picks, so that other work can run. */
 const STEP_PICKS = 8_192
 
 const ALTERNATIVE = 'ask for fewer at a time'
 
 /**
  * @param count If negative, returns exactly `-count` elements, which may repeat.
- * @param seed Must be the same in each run of a command, so that it reads the same elements.
+ * @param seed Must stay the same when a command is run again, so that it reads the same elements.
  * @throws ReplyError if `-count` exceeds REPEATED_MAX.
  */
 export function pickElements(table: MemberTable, count: number, seed: number): readonly Element[] {
@@ -39,7 +40,7 @@ export function pickElements(table: MemberTable, count: number, seed: number): r
   })
 }
 
-/** Picks indexes as the small form does, and then a random element for each different index. */
+/** Picks indexes as for a small collection, then a random element for each distinct index. */
 function* repeated(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
   const indexes = pickCounted(table.count, count, unit)
   const unused = yield* different(table, new Set(indexes).size, unit)
@@ -63,7 +64,7 @@ function* different(table: MemberTable, count: number, unit: Unit): Steps<Elemen
   return found ?? (yield* fromAll(table, count, unit))
 }
 
-/** @returns undefined if the windows meet the same members again and again. */
+/** @returns undefined if the windows do not yield `count` distinct members. */
 function* fromWindows(table: MemberTable, count: number, unit: Unit): Steps<Element[] | undefined> {
   const share = Math.ceil(count / WINDOWS_MAX)
   const size = Math.max(WINDOW_MIN, WINDOW_FACTOR * share)
@@ -75,7 +76,7 @@ function* fromWindows(table: MemberTable, count: number, unit: Unit): Steps<Elem
       picked.set(element.name.toString('latin1'), element)
     })
     const visited = yield* table.visitFrom(sortKeyAt(pick(POSITIONS, unit)), size, visit)
-    // A window continues at the beginning, or the first members would be in fewer windows.
+    // A window wraps around at the end. Otherwise the first members would be picked less often.
     const rest = yield* table.visitFrom(NOTHING, size - visited, visit)
     if (picked.size === count) return [...picked.values()]
     if (visited + rest < size) break

@@ -20,20 +20,22 @@ import {
 import { ReadLimit } from './read-limit'
 
 /**
- * The members of a large set, or the fields of a large hash with their values. Each is one element,
- * whose name consists of the kind, a lap and the member's sort key: its position and its bytes.
+ * The members of a large set, or the fields of a large hash with their values. Each member is one
+ * element, whose name consists of the element kind, a *lap* number and the member's *sort key*. The
+ * sort key is the member's *position*, a 32-bit hash, followed by the member's bytes.
  *
- * Positions are hashes, so removed members leave tombstones between the others, and no bound can
- * exclude them. Instead the members move away. When the tombstones outnumber them three to one, a
- * sweep begins, and commands that remove members also move a few others to the next lap:
+ * Because of the hash order, removed members leave tombstones scattered among the live members, and
+ * range reads must skip them. So the live members are moved away from the tombstones. When
+ * tombstones outnumber members three to one, a *sweep* begins: commands that remove members also
+ * move a few live members to the next lap, which is a fresh range of names.
  *
  *     lap + 1:  [ members        )
  *     lap:        never read     [ members and tombstones         ]
  *                              bound ->
  *
- * The bound says in which lap a member is, so a lookup reads one cell even during a sweep. On
- * average a removal pays for a third of a move, and a range passes a few tombstones for each
- * member.
+ * Members whose sort key is below `bound` are in the next lap, so a lookup reads one cell even
+ * during a sweep. On average a removal costs a third of a move, and a range read skips a few
+ * tombstones per member.
  *
  * Rejected: a dense array of the members beside the table. It makes random picks exact, but every
  * addition would write two cells and every removal four, and scans would still pass the tombstones.
@@ -44,23 +46,23 @@ import { ReadLimit } from './read-limit'
 const SORT_KEY_AT = 5
 const MEMBER_AT = 9
 const SummaryField = Object.freeze({ lap: 0, removed: 4, bound: 10 })
-/** Laps start again after this number, so that the one above the last still has a name. */
+/** Lap numbers wrap around here, so that `lap + 1`, a range's upper bound, fits in 4 bytes. */
 const LAPS = 2 ** 32 - 1
 
 /** A sweep begins when there are this many tombstones for each member, and `SWEEP_MIN` more. */
 const TOMBSTONES_PER_MEMBER = 3
 const SWEEP_MIN = 32
-/** A sweep moves a batch after this many removals, because each read of a range needs a seek. */
+/** A sweep moves members in batches, once per this many removals: each range read costs a seek. */
 const BATCH_REMOVALS = 8
 const BATCH_MEMBERS = 16
 /** One command moves at most this many members, and stops after this many bytes. */
 const MOVED_MAX = 256
 const MOVED_BYTES_MAX = 128 * 1024
 
-/** The lowest sort key, and the data of a set's members. */
+/** The empty buffer. It serves as the lowest sort key, and as the data of a set's members. */
 export const NOTHING: Buffer = Buffer.alloc(0)
 
-/** Where a table keeps its own fields. A sorted set has more in its summary than a table. */
+/** The table's own count, size and summary. A sorted set stores these inside its summary. */
 export type TableState = Pick<Collection, 'count' | 'bytes' | 'summary'>
 
 export class MemberTable {
@@ -85,7 +87,7 @@ export class MemberTable {
     return this.state.count
   }
 
-  /** Returns a member's data; undefined if it is no member. */
+  /** Returns a member's data, such as a field's value; undefined if there is no such member. */
   get(member: Buffer): Buffer | undefined {
     const name = this.nameOf(member)
     const value = this.collection.get(name)
@@ -145,7 +147,7 @@ export class MemberTable {
     this.writeSummary()
   }
 
-  /** Like `pageOf`: returns the first elements from a sort key on, and none only at the end. */
+  /** Returns a page of elements from the sort key `from` on. Only the end gives an empty page. */
   *page(from: Buffer, limit: number): Steps<readonly Element[]> {
     const { collection, bound, nextLap } = this
     const isSwept = Buffer.compare(from, bound) < 0
@@ -246,7 +248,6 @@ export function memberOf({ name, value }: Element): Buffer {
   return memberIn(name, value, MEMBER_AT)
 }
 
-/** Returns the value of a hash's field. */
 export function valueOfField({ name, value }: Element): Buffer {
   return dataIn(name, value, MEMBER_AT)
 }

@@ -1,16 +1,17 @@
 import { CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 
-/** Each item counts this much besides its own bytes. */
+/** Each item is charged this many bytes on top of its own size. */
 export const ITEM_BYTES = 16
 /**
- * One command holds at most this much of large collections in memory. An item takes 4 bytes besides
- * its own in a small collection, so every collection that fits into one value can be read whole.
+ * One command holds at most this many bytes of large collections in memory. An item's overhead is
+ * `ITEM_BYTES` here and 4 bytes in a small collection. The limit is scaled by that ratio, so every
+ * collection that fits into one value can be read whole.
  */
 export const READ_BYTES_MAX: number = (ITEM_BYTES / 4) * DATA_TYPE_BYTES_MAX
-/** A union may hold as much for each of this many collections: 64 MiB, as of small ones. */
+/** A command may hold `READ_BYTES_MAX` per source, for up to this many sources: 64 MiB. */
 const COMBINED_MAX = 4
 
-/** Counts the items that one command collects for its reply or its result. */
+/** Bounds the memory that one command collects for its reply or its result. */
 export class ReadLimit {
   private readonly bytesMax: number
   private left: number
@@ -27,7 +28,7 @@ export class ReadLimit {
     this.left = this.bytesMax
   }
 
-  /** @throws CassioError CASSIO_VALUE_TOO_LARGE. */
+  /** Charges items against the limit. @throws CassioError CASSIO_VALUE_TOO_LARGE beyond it. */
   take(bytes: number, items = 1): void {
     this.left -= bytes + items * ITEM_BYTES
     if (this.left >= 0) return

@@ -2,34 +2,36 @@ import { copyBytes, readUint48, writeUint48 } from '@cassiopeia/protocol'
 import { type Collection, inconsistent, type Steps, valuesOf } from './collection'
 
 /**
- * A B+ tree of records of one size, whose nodes are elements of a collection.
+ * A B+ tree of fixed-size records, whose nodes are elements of a collection. Large streams use it
+ * for their blocks of entries and for their pending entries.
  *
- * The store is sorted too, but a range must pass the tombstones in it. Behind one entry that stays
- * pending there may be millions, and no bound in a header excludes them. A tree reads its nodes by
- * name, so it never meets one.
+ * The store is sorted too, but a range read must skip tombstones. Millions of them may follow one
+ * entry that stays pending, so a lower bound in the header would not help. The tree reads its nodes
+ * by name, so it never meets a tombstone.
  *
- * - The root is small, and its owner stores it. A tree with few records needs no element at all.
- * - A node is a sequence of records. Above the leaves, a record has the lowest key that its child
+ * - The root is small, and the tree's owner stores it. A tree with few records needs no elements.
+ * - A node is a sequence of records. In an inner node, a record has the lowest key that its child
  *   may contain, and the child's number. The first child also has all lower keys.
- * - A full node is halved, unless the new record is its last. So ascending keys fill their nodes.
- * - A node is deleted when it is empty. Nodes are not merged, because records mostly leave in the
- *   order in which they came.
+ * - A full node is split in half, unless the new record is its last: then only that record moves.
+ *   So ascending keys fill their nodes.
+ * - A node is deleted when it is empty. Nodes are not merged, because records are mostly removed in
+ *   the order in which they were added.
  */
 export interface TreeShape {
   /** A record begins with its key. */
   readonly keyBytes: number
   readonly recordBytes: number
-  /** Whether a record ends with a `Weight`. Those above the leaves then have their child's sum. */
+  /** Whether each record ends with a `Weight`. An inner record then has its child's total. */
   readonly isWeighted: boolean
   readonly rootRecordsMax: number
-  /** More than `rootRecordsMax`. */
+  /** Must be greater than `rootRecordsMax`. */
   readonly nodeRecordsMax: number
 }
 
 /** Where the nodes of a tree are. */
 export interface TreeSpace {
   readonly collection: Collection
-  /** The name of a node is this and its number. */
+  /** A node's element name is this prefix followed by the node's number. */
   readonly prefix: Buffer
   /** Returns a number that no node with this prefix has had. */
   newNumber(): number
@@ -40,7 +42,7 @@ export interface Weight {
   readonly bytes: number
 }
 
-/** A record, and the weight of all before it. */
+/** A record, and the total weight of all records before it. */
 export interface Located extends Weight {
   readonly record: Buffer
 }
@@ -98,7 +100,7 @@ export class RecordTree {
     }
   }
 
-  /** @param key It may be followed by other bytes, here and in all methods. */
+  /** @param key Only its first `keyBytes` bytes count, here and in all other methods. */
   get(key: Buffer): Buffer | undefined {
     let node = this.root
     while (node.height > 0) node = this.child(node, node.floor(key))
@@ -114,20 +116,20 @@ export class RecordTree {
   }
 
   /**
-   * Returns the last record whose key is not above `key`, or the one after it if that begins a
-   * leaf. The tree must be weighted and not empty.
+   * Returns the last record whose key is not above `key`. If the following record begins a leaf,
+   * that record may be returned instead. The tree must be weighted and not empty.
    */
   locateKey(key: Buffer): Located {
     return this.locate((node) => node.floor(key))
   }
 
-  /** Returns the record that contains the item with this index. The tree must have that item. */
+  /** Returns the record with item number `rank`, which must exist. Weights count the items. */
   locateRank(rank: number): Located {
     return this.locate((node, before) => node.indexOfRank(rank - before))
   }
 
   /**
-   * Adds a record, or replaces the one with `key`.
+   * Adds a record, or replaces the record that has `key`.
    * @param key May be below the record's own key, if no record has had a key between the two.
    * @returns the record that was replaced.
    */
@@ -237,7 +239,7 @@ export class RecordTree {
     return replaced
   }
 
-  /** Makes an only child the root, if that leaves space to grow. */
+  /** Replaces the root by its only child, if that child fills at most half a root. */
   private lowerRoot(): void {
     while (this.root.height > 0 && this.root.count === 1) {
       const child = this.child(this.root, 0)
@@ -300,7 +302,7 @@ function innerBytes({ keyBytes, isWeighted }: TreeShape): number {
   return keyBytes + NUMBER_BYTES + (isWeighted ? WEIGHT_BYTES : 0)
 }
 
-/** A node's records stay encoded. They are copied when the first one changes. */
+/** A node whose records stay encoded. The bytes are copied before the first change. */
 class TreeNode {
   readonly width: number
   count: number

@@ -6,7 +6,7 @@ import { MemberTable, memberOf, NOTHING } from './member-table'
 import { ReadLimit } from './read-limit'
 import { StringsReply } from './strings-reply'
 
-/** Large sets. The functions take and return what those of small sets do. */
+/** Large sets. Arguments and replies are as for the small sets in `../set.ts`. */
 
 export function sadd(set: Collection, members: readonly Buffer[]): number {
   const table = new MemberTable(set)

@@ -1,13 +1,13 @@
 import { invariant } from '@cassiopeia/protocol'
 import { type Collection, type ScanInput, type Steps, valuesOf } from './collection'
 
-/** A step sorts a run of this many items, or merges eight times as many: about a millisecond. */
+/** Between pauses, a sort orders this many items or merges `MERGED_ITEMS`: about a millisecond. */
 const RUN_ITEMS = 1_024
 const MERGED_ITEMS = 8 * RUN_ITEMS
 
 /**
- * Runs steps that work on small and large collections alike.
- * @param large One of the large collections. Without one, the steps must not read or pause.
+ * Runs `steps` as a scan of `large`, or directly if all collections involved are small.
+ * @param large Any one of the large collections. Without it, the steps must not read or pause.
  */
 export function runSteps<Result>(
   large: Collection | undefined,
@@ -20,7 +20,7 @@ export function runSteps<Result>(
   return step.value
 }
 
-/** Lets a scan give way to other work, by a read of no elements. */
+/** Lets other work run during a scan, by yielding an empty read. */
 export function* pause(collection: Collection): Steps<void> {
   yield* valuesOf(collection, [])
 }
@@ -50,7 +50,7 @@ export function* sortInSteps<Item>(
   return runs[0]!
 }
 
-/** Orders texts by their characters. For latin1 that is the order of the bytes, and faster. */
+/** Compares strings. For latin1 this gives byte order, and is faster than comparing buffers. */
 export function compareTexts(a: string, b: string): number {
   return a < b ? -1 : Number(a > b)
 }

@@ -26,24 +26,26 @@ import {
 import type { StreamSummary } from './stream-summary'
 
 /**
- * The entries of a large stream. Each is an element, named by its id. Consecutive entries form a
- * **block**, whose record has its first and last name, and the number and size of its entries. The
- * newest block is in the summary, the others are in a weighted tree. Blocks serve two purposes:
+ * The entries of a large stream. Each entry is an element, named by its id. Consecutive entries
+ * form a **block**, whose record holds the names of its first and last entry, and the number and
+ * size of its entries. The newest block, the *open* one, is in the header's summary. The other
+ * blocks are in a weighted `RecordTree`. Blocks serve two purposes:
  *
- * - A trim finds its new first entry, and the number and size of those before it, by one descent.
- *   It only moves the bound. Trimmed entries stay in their blocks until `tidy` deletes them.
- * - A read below an entry that XDEL has removed goes from block to block. Empty blocks have no
- *   record, so it passes at most a block's tombstones for each entry that it finds.
+ * - A trim finds its new first entry, and the number and size of the entries before it, in one
+ *   descent of the tree. It then only moves `summary.first`. Trimmed entries stay in their blocks
+ *   until `tidy` deletes them.
+ * - A read that may meet tombstones left by XDEL goes from block to block. Empty blocks have no
+ *   record, so the read skips at most one block's tombstones for each entry that it finds.
  */
 
-/** With this size, a trim with `~` ends between two blocks, and reads no entry to find its end. */
+/** With this size, a trim with `~` ends between two blocks, and need not read any entry. */
 const BLOCK_ENTRIES_MAX = ROUGH_STEP
-/** A block gets no more entries once it has this size, so that it can be read at once. */
+/** A block gets no more entries once it has this size, so that one read can fetch it. */
 const BLOCK_BYTES_MAX = 256 * 1024
 const ID_AT = 5
 const NAME_BYTES = ID_AT + ID_BYTES
 const BLOCK_BYTES = 2 * NAME_BYTES + WEIGHT_BYTES
-/** Every XADD writes the root, so it is tiny. Four levels of nodes hold 200 million entries. */
+/** The root is tiny because every XADD writes it. Four levels hold 200 million entries. */
 const BLOCKS: TreeShape = {
   keyBytes: NAME_BYTES,
   recordBytes: BLOCK_BYTES,
@@ -98,7 +100,7 @@ export class StreamEntries {
 
   /**
    * Visits up to `count` entries from `from` to `to`, both included, until `visit` returns false.
-   * @param visit Must end the walk when its entries have more than `bytesMax`.
+   * @param visit Must end the walk once the entries that it has seen exceed `bytesMax`.
    */
   *visit(
     from: Buffer,
@@ -142,8 +144,8 @@ export class StreamEntries {
   }
 
   /**
-   * @param name Above all others.
-   * @returns whether it has begun a block.
+   * Appends an entry. `name` must be above the names of all other entries.
+   * @returns whether the entry starts a new block.
    */
   push(name: Buffer, value: Buffer): boolean {
     const { collection, summary } = this
@@ -180,7 +182,7 @@ export class StreamEntries {
     collection.bytes -= bytes
   }
 
-  /** @param entries Existing ones, sorted by name. */
+  /** @param entries Must exist, and be sorted by name. */
   delete(entries: readonly { readonly name: Buffer; readonly bytes: number }[]): void {
     const { collection, summary } = this
     for (const { name, bytes } of entries) {
@@ -235,7 +237,7 @@ export class StreamEntries {
       this.replace(block, { ...rest, first: summary.first, last: block.last })
       summary.trimmedCount -= limit
       summary.trimmedBytes -= bytes
-      // Each block may also change nodes of the tree.
+      // One more for the block itself, whose change may rewrite nodes of the tree.
       left -= limit + 1
       bytesLeft -= bytes
     } while (this.isUntidy && bytesLeft > 0)
@@ -257,7 +259,7 @@ export class StreamEntries {
     return this.loaded
   }
 
-  /** Returns the blocks from one end of a range on, until they certainly have `wanted`. */
+  /** Returns the range's blocks in reading order, until they are sure to hold `wanted`. */
   private *blocksFor(
     lower: Buffer,
     upper: Buffer,
@@ -274,7 +276,7 @@ export class StreamEntries {
       if (block.first.compare(upper) > 0) return isReverse
       blocks.push(block)
       if (isReverse ? toLower <= 0 : toUpper >= 0) return false
-      // If a block begins outside the range, only the entry at its other end is certain.
+      // If a block begins outside the range, only one of its entries is sure to be inside.
       const isWhole = isReverse ? toUpper <= 0 : toLower >= 0
       count += isWhole ? block.count : 1
       bytes += isWhole ? block.bytes : 0
@@ -291,7 +293,7 @@ export class StreamEntries {
     return blocks
   }
 
-  /** Finds the entry with a low index by reading those before it. */
+  /** Finds the entry at index `count` by reading all entries before it. For small counts. */
   private positionAfter(count: number): Position {
     return this.collection.scan(['stream position', count], () => this.stepsToPosition(count))
   }
@@ -350,7 +352,7 @@ export class StreamEntries {
     else this.tree.put(record, first)
   }
 
-  /** Whether a name is in the open block or above it. */
+  /** Whether `name` is at or above the first name of the open (newest) block. */
   private isOpen(name: Buffer): boolean {
     const { open } = this.summary
     return open.length > 0 && name.compare(open, 0, NAME_BYTES) >= 0
@@ -361,7 +363,7 @@ export class StreamEntries {
     return this.isOpen(name) ? { ...tree.weight, record: this.summary.open } : tree.locateKey(name)
   }
 
-  /** @param rank Trimmed entries count too. */
+  /** @param rank An entry's index, counting trimmed entries too. */
   private locateRank(rank: number): Located {
     const { weight } = this.tree
     return rank < weight.count

@@ -24,9 +24,10 @@ import { idIn } from './stream-entries'
 import { groupElementName, LargeGroup } from './stream-group'
 
 /**
- * Pages have the entries first, then group after group: its consumers, then its pending entries.
- * Each page is a whole small stream. It has the head, and a group that goes on from the page before
- * appears again, with the consumers that its pending entries on this page refer to.
+ * Converts a large stream to and from pages. The entries come first, then each group: its
+ * consumers, then its pending entries. Each page is a valid small stream, with a head. A group that
+ * continues from the previous page appears again, with the consumers that own its pending entries
+ * on this page.
  */
 export const STREAM_FORM: CollectionForm = {
   append,
@@ -35,8 +36,8 @@ export const STREAM_FORM: CollectionForm = {
 }
 
 /**
- * A cursor is a stage and a position of 16 bytes: the next id, or the number of the next consumer.
- * Within a group, the name of its element follows.
+ * A cursor is a stage byte and a 16-byte position: the next id, or the next consumer's number. In
+ * the two group stages, the name of the group's element follows.
  */
 const Stage = Object.freeze({ entries: 0, consumers: 1, pending: 2 })
 const GROUP_AT = 1 + ID_BYTES
@@ -44,7 +45,7 @@ const GROUP_AT = 1 + ID_BYTES
 const FIXED_BYTES = 32
 const CONSUMER_MAX = 2n ** 32n
 const CURSOR_BYTES_MAX = 2 * WHOLE_NAME_BYTES_MAX
-/** A page reads the elements of this many groups at a time. */
+/** A page reads up to this many groups at a time. */
 const GROUPS_AT_ONCE = 64
 const NO_GROUP = Buffer.alloc(0)
 
@@ -62,7 +63,7 @@ function append(target: Collection, small: Buffer): void {
   for (let index = 1; index < source.end; index += 1) {
     const item = source.at(index)
     const id = readIdAt(item, 0)
-    // This only checks the fields.
+    // Called only to validate the fields.
     fieldsIn(item, ID_BYTES)
     if (compareIds(id, topId) <= 0) {
       if (index > 1) throw fault('entries are not in order')
@@ -177,7 +178,7 @@ class Pager {
     }
   }
 
-  /** Adds at least one consumer or pending entry, if there is one. */
+  /** Adds `group` to the page, with at least one consumer or pending entry if it has any. */
   private *addGroup(group: LargeGroup, from: Cursor): Steps<Cursor | undefined> {
     const consumers = new Map<number, Consumer>()
     const pending: Pending[] = []
@@ -220,7 +221,7 @@ class Pager {
   }
 }
 
-/** @param consumers By their numbers in the large form. */
+/** Converts a group to the small form. @param consumers Keyed by their large-form numbers. */
 function smallGroup(
   { name, lastId, entriesRead }: LargeGroup,
   consumers: ReadonlyMap<number, Consumer>,

@@ -26,13 +26,14 @@ import { ReadLimit } from './read-limit'
 import { EMPTY_ROOT, numberedName, RecordTree, type TreeShape, type TreeSpace } from './record-tree'
 
 /**
- * A consumer group of a large stream. Each pending entry is a record in two trees: the group's and
- * its consumer's. While workers keep up, the trees are only roots, which lie in the elements of the
- * group and the consumer. Delivering and acknowledging then rewrite these two, and delete nothing.
+ * A consumer group of a large stream. Each pending entry is a record in two `RecordTree`s: the
+ * group's and its consumer's. While consumers keep up, each tree is just a root, stored in the
+ * element of the group or the consumer. A delivery or an acknowledgement then rewrites these two
+ * elements, and creates no tombstone.
  *
- * Groups and consumers have numbers that are never used again. So either is removed at once, at any
- * size, and `sweep` or `sweepGroup` deletes its remains later. Until then the group lists a removed
- * consumer as *dead*, and its records in the group's tree do not count.
+ * Groups and consumers have numbers that are never reused. So a group or consumer of any size can
+ * be removed immediately, and `sweepGroup` or `sweep` deletes its cells later. Until then the group
+ * lists a removed consumer as *dead*, and ignores that consumer's records in the group's tree.
  *
  * @see docs/internals/formats/collections.md
  */
@@ -57,9 +58,9 @@ const ConsumerField = Object.freeze({ seenMs: 0, pendingCount: 6, parts: 12 })
 /** A consumer has two elements: its data under its number, and its number under its name. */
 const BY_NUMBER = 0
 const BY_NAME = 1
-/** A step of `sweepGroup` covers this many numbers. Each may have a node and a consumer. */
+/** Numbers per step of `sweepGroup`. Each may have a node and a consumer's two elements. */
 const SWEPT_NUMBERS = Math.floor(TIDY_ELEMENTS_MAX / 3)
-/** A pending entry or a consumer counts as this many items of a reply. */
+/** For the `ReadLimit`, an entry or a pending entry counts as this many items. */
 export const REPLY_ITEMS = 4
 
 interface OpenConsumer {
@@ -88,13 +89,13 @@ export class LargeGroup implements Group {
   private readonly hadDead: boolean
   private readonly space: TreeSpace
   private readonly pending: RecordTree
-  /** The consumers that were read or made, by number and by name. Null: there is none. */
+  /** Cached consumers, by number and by name. Null means that no consumer has the name. */
   private readonly consumers = new Map<number, OpenConsumer>()
   private readonly named = new KeyMap<OpenConsumer | null>()
-  /** Whether `named` has all consumers. */
+  /** Whether the group had no consumers when it was read, so that `named` is complete. */
   private readonly isNew: boolean
 
-  /** @param value The group's element. */
+  /** @param value The value of the group's element. */
   constructor(
     private readonly collection: Collection,
     value: Buffer,
@@ -122,12 +123,12 @@ export class LargeGroup implements Group {
     return new LargeGroup(collection, value)
   }
 
-  /** Whether removed consumers have left records. */
+  /** Whether removed consumers still have cells or records to sweep. */
   get hasDead(): boolean {
     return this.dead.length > 0
   }
 
-  /** Whether it has dead consumers, and had none before this command. */
+  /** Whether this command removed a consumer while the group had no other dead ones. */
   get needsSweep(): boolean {
     return this.hasDead && !this.hadDead
   }
@@ -212,7 +213,7 @@ export class LargeGroup implements Group {
   pendingIn(query: PendingQuery): readonly Pending[] {
     const { from, to, owner, deliveredMsMax } = query
     const holder = owner === undefined ? undefined : this.owner(owner)
-    // A count that is reached ends the walk before it reads another node.
+    // With an exact count, the walk ends at the last match instead of reading another node.
     const count = Math.min(query.count, (holder ?? this).pendingCount)
     if (count < 1) return []
     const bounds = [idBytes(from), to && idBytes(to)]
@@ -279,11 +280,11 @@ export class LargeGroup implements Group {
     return removed.length
   }
 
-  /** Removes some records of the consumer that died last, and with the last one its element. */
+  /** Removes some records of the newest dead consumer, and its element once none are left. */
   sweep(): void {
     const consumer = this.owner(this.dead.at(-1)!)
     const records: Buffer[] = []
-    // In the group's tree each record may be in a node of its own.
+    // Half the budget, because each record may also be in a different node of the group's tree.
     while (!consumer.pending.isEmpty && records.length < TIDY_ELEMENTS_MAX / 2) {
       const record = consumer.pending.remove(consumer.pending.end(false)!)
       if (record === undefined) throw inconsistent()
@@ -355,7 +356,7 @@ export class LargeGroup implements Group {
     return last
   }
 
-  /** @param change Changes a consumer's tree, and returns by how many records it has grown. */
+  /** @param change Applies a record to its consumer's tree, and returns the change in count. */
   private changeOwners(
     records: readonly Buffer[],
     change: (tree: RecordTree, record: Buffer) => number,
@@ -418,8 +419,8 @@ export class LargeGroup implements Group {
 }
 
 /**
- * Deletes the nodes and consumers of a removed group that have the highest numbers below `end`.
- * Ranges of numbers bound the tombstones that one step passes.
+ * One step of cleaning up after a removed group: deletes its nodes and consumers with the
+ * `SWEPT_NUMBERS` numbers below `end`. A fixed range bounds the tombstones that a step skips.
  * @returns the `end` for the next step; 0 if nothing is left.
  */
 export function sweepGroup(collection: Collection, group: number, end: number): number {

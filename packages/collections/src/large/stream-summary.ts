@@ -19,34 +19,34 @@ const NOTHING = Buffer.alloc(0)
 const NEW_HEAD = headItem({ lastId: ID_MIN, added: 0n, deletedId: ID_MIN, groups: 0 }, false)
 
 /**
- * The fields of a large stream's header.
+ * The stream-specific fields in the header of a large stream.
  * @see docs/internals/formats/collections.md
  */
 export class StreamSummary {
   isCounted = false
-  /** The first item of the small form. */
+  /** The `StreamHead`, encoded as in a small stream. */
   head: Buffer = NEW_HEAD
   /** Part of the entries' names. It rises when XSETID lets an empty stream use its ids again. */
   epoch = 0
-  /** The names of the first and the last entry. They mean nothing while the stream is empty. */
+  /** The element names of the first and the last entry. Meaningless while the stream is empty. */
   first: Buffer = NOTHING
   top: Buffer = NOTHING
-  /** The highest name that XDEL has removed. No tombstone lies between it and `top`. */
+  /** The highest name that XDEL has removed. No tombstone lies between `gap` and `top`. */
   gap: Buffer = NOTHING
-  /** The entries below `first` that still have cells. */
+  /** The trimmed entries, below `first`, whose cells are not deleted yet. */
   trimmedCount = 0
   trimmedBytes = 0
-  /** The block that gets new entries, or nothing, and how many it has got. */
+  /** The record of the block that takes new entries (or empty), and how many it has taken. */
   open: Buffer = NOTHING
   openAdded = 0
-  /** The root of the other blocks. */
+  /** The root of the tree that holds all other blocks. */
   blocks: Buffer = EMPTY_ROOT
   nextNode = 0
   nextGroup = 0
-  /** The numbers of the sweeps that are not finished; `sweepTo` is the next free one. */
+  /** The queued sweeps (cleanups of groups and consumers) have the numbers [sweepFrom, sweepTo). */
   sweepFrom = 0
   sweepTo = 0
-  /** The names of some groups that have no new entries. */
+  /** The names of groups that have no new entries. The list may be incomplete. */
   idleGroups: Buffer[] = []
 
   /** @param bytes Empty for a new stream. */

@@ -17,7 +17,7 @@ import { entryBytes, idIn, StreamEntries } from './stream-entries'
 import { groupElementName, LargeGroup, REPLY_ITEMS, sweepGroup } from './stream-group'
 import { StreamSummary } from './stream-summary'
 
-/** The summary names idle groups with at most this many bytes, since every change writes it. */
+/** Limits the size of `summary.idleGroups`, because every change writes the summary. */
 const IDLE_NAMES_BYTES_MAX = 512
 /** Entries that are read by id are read in batches of about this size. */
 const BATCH_BYTES = 1024 * 1024
@@ -26,11 +26,11 @@ const SweepField = Object.freeze({ group: 0, end: 4, name: 10 })
 const NOTHING = Buffer.alloc(0)
 
 /**
- * A stream in the large form. `stream-entries.ts` has its entries, `stream-group.ts` its groups,
- * and `stream-form.ts` converts it from and to pages.
+ * A large stream. Its entries are in `stream-entries.ts`, its groups in `stream-group.ts`, and
+ * `stream-form.ts` converts it to and from pages.
  *
- * A removed group or consumer that leaves more than one step deletes gets a **sweep**: an element
- * in a queue, which `tidy` works off.
+ * If a removed group or consumer has too many cells to delete in one step, the rest is queued as a
+ * **sweep**. Each sweep is an element, and `tidy` works through them in order.
  */
 export class LargeStream implements Stream {
   readonly summary: StreamSummary
@@ -94,7 +94,7 @@ export class LargeStream implements Stream {
     }
     if (added !== undefined) mayTidy = this.push(added.id, withFields(0, added.fields)) || mayTidy
     if (head !== undefined) {
-      // The ids of trimmed entries may now be used again, while their cells still exist.
+      // Ids may now be reused while trimmed cells still exist. A new epoch keeps them apart.
       if (this.length === 0 && compareIds(head.lastId, this.head.lastId) < 0) summary.epoch += 1
       this.setHead(head, isCounted)
     }
@@ -126,7 +126,7 @@ export class LargeStream implements Stream {
     this.saveGroup(group)
   }
 
-  /** Counts a new group. It must be saved. */
+  /** Creates a group and counts it in the head. The caller must call `saveGroup`. */
   newGroup(name: Buffer): LargeGroup {
     const { head } = this
     this.setHead({ ...head, groups: head.groups + 1 }, true)
@@ -164,8 +164,8 @@ export class LargeStream implements Stream {
 
   /**
    * Adds an entry, without changing the head.
-   * @param value Its encoded fields.
-   * @returns whether it has begun a block.
+   * @param value The entry's encoded fields.
+   * @returns whether the entry starts a new block.
    */
   push(id: StreamId, value: Buffer): boolean {
     this.summary.idleGroups.length = 0
@@ -234,7 +234,7 @@ export class LargeStream implements Stream {
   }
 
   /**
-   * @param end For a removed group, the argument of `sweepGroup`. 0 for dead consumers.
+   * @param end For a removed group, where `sweepGroup` continues. 0 to sweep dead consumers.
    * @param name The name of the group that has dead consumers.
    */
   private addSweep(group: number, end: number, name: Buffer): void {

@@ -1,14 +1,12 @@
 import { Encoded, PackedStrings, type RespReply as Reply, replyBytes } from '@cassiopeia/protocol'
 
-/**
- * Up to this many strings stay objects. An even number, so that they are whole entries of a map.
- */
+/** Strings are encoded in runs of this many. Even, so that a run holds whole map entries. */
 const RUN_STRINGS = 1_024
 const CR = 13
 
 /**
- * Collects a reply that consists of any number of strings. Many are encoded as they come, because a
- * Buffer takes over a hundred bytes besides its own, and keeps alive the page that it lies in.
+ * Collects a reply of any number of strings. A long reply is encoded as it grows, because each
+ * Buffer has over a hundred bytes of overhead, and keeps alive the page that it is a view of.
  */
 export class StringsReply {
   private readonly runs: Encoded[] = []
@@ -38,7 +36,7 @@ export class StringsReply {
   }
 }
 
-/** Returns a command's reply as a script needs it, with an object for each string. */
+/** Decodes a packed reply into one Buffer per string, as a script needs it. */
 export function unpacked(reply: Reply): Reply {
   if (!(reply instanceof PackedStrings)) return reply
   const strings: Buffer[] = []

@@ -13,11 +13,11 @@ export interface Session {
   /** This and the following fields are absent without a login. */
   readonly user?: string
   readonly method?: LoginMethod
-  /** The prefixes of the keys that the user may read, and change. */
+  /** The prefixes of the keys that the user may read or write in the default keyspace. */
   readonly read?: readonly KeyName[]
   readonly write?: readonly KeyName[]
   readonly abilities?: readonly Ability[]
-  /** The same prefixes in the other keyspaces in which the user has any. */
+  /** The readable and writable prefixes in each other keyspace where the user has any. */
   readonly keyspaces?: readonly {
     readonly name: string
     readonly read: readonly KeyName[]

@@ -24,7 +24,7 @@ export function askJson<Answer>(path: string, options: RequestOptions = {}): Pro
   return askAndRead(path, options, (response) => response.json() as Promise<Answer>)
 }
 
-/** The time limit also covers the body, so a failure of `read` is reported like one of `fetch`. */
+/** The time limit also covers the body, so `read` fails in the same way as `fetch`. */
 async function askAndRead<Answer>(
   path: string,
   options: RequestOptions,
@@ -48,7 +48,7 @@ async function askAndRead<Answer>(
     throw parseProblem(response.status, type, await response.text())
   } catch (cause) {
     if (signal?.aborted || cause instanceof Problem || cause instanceof SyntaxError) throw cause
-    // A node's own time limit does not cover the wait for its turn, or for memory for the answer.
+    // A node's own time limit does not cover waiting in its queue, or for memory for the answer.
     const detail = deadline.aborted
       ? `this node has not answered within ${TIMEOUT_MS / 1_000} s, and may be overloaded`
       : 'this node does not answer'

@@ -76,7 +76,7 @@ export async function* searchPage(
     found.push(...page.entries)
     read += page.read
     cursor = page.cursor
-    // Reading far ahead is wasted within a large folder, whose other keys are skipped.
+    // Reading far ahead is wasted inside a large folder, since the next request skips the folder.
     const isInFolder = cursor === page.entries.at(-1)?.cursor && page.entries.length < 4
     if (!isInFolder) reach = Math.min(READ_MAX, 4 * reach)
     const isFull = found.length > limit

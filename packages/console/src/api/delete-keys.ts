@@ -17,8 +17,8 @@ interface BatchLine {
 }
 
 /**
- * Deletes all keys of a filter, and yields their number after each batch. The signal never aborts
- * a batch, so the number is exact.
+ * Deletes all keys that match a filter, and yields the running count after each batch. `signal`
+ * never aborts a batch, so the count is exact.
  */
 export async function* deleteAll(
   filter: KeyFilter,

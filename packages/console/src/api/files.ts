@@ -28,7 +28,7 @@ export function shortKey({ key }: FileLine): string {
   return `${key.slice(0, 12)}…`
 }
 
-/** Removes one reference to a file; each upload adds one. @returns the number of uploads left. */
+/** Removes one reference to a file; each upload adds one. @returns the references left. */
 export async function deleteFile(file: FileLine): Promise<number> {
   const { references } = await askJson<{ references: number }>(pathOf(file), { method: 'DELETE' })
   return references

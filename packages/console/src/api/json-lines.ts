@@ -1,6 +1,6 @@
 export interface JsonLines<Line> {
   readonly lines: readonly Line[]
-  /** The rest of the answer was not read. */
+  /** Whether reading stopped before the end of the answer. */
   readonly isCut: boolean
 }
 

@@ -10,7 +10,7 @@ export function escapeKey(key: KeyName): string {
   return Array.from(atob(key.$bytes), (byte) => `%${hexOf(byte.charCodeAt(0))}`).join('')
 }
 
-/** Browsers remove these two from a path, even when escaped. */
+/** Browsers remove the keys `.` and `..` from a URL's path, even when they are escaped. */
 export function isUnaddressable(key: KeyName): boolean {
   return key === '.' || key === '..'
 }

@@ -9,18 +9,16 @@ import { previewOfCollection } from './value-preview'
 export type ValueForm = 'text' | 'json' | 'bytes'
 
 export interface KeyValue {
-  /** How it is stored, by the names in docs/concepts/data-model.md. */
+  /** How the value is stored, by the names in docs/concepts/data-model.md. */
   readonly kind: string
   readonly form: ValueForm
   /** The value as it is shown and edited: text, indented JSON, or bytes in Base64. */
   readonly text: string
   readonly bytes: number
-  /**
-   * The version that was read. A later change names it, and is refused if it is no longer current.
-   */
+  /** The version that was read. A later write sends it, and fails if the key has changed since. */
   readonly etag: string
   readonly expiresAtMs: number | undefined
-  /** Set if the value is a collection, which is read in pages. `text` describes it then. */
+  /** Set if the value is a collection, which is read in pages. `text` is then only a summary. */
   readonly collection?: Collection
 }
 
@@ -30,7 +28,7 @@ export function readKey(
   key: KeyName,
   signal?: AbortSignal,
 ): Promise<KeyValue | undefined> {
-  // Collections are asked for first, because reading one as a whole value may take seconds.
+  // Try the key as a collection first, because reading a collection whole may take seconds.
   return readSize(keyspace, key, signal)
     .catch((problem: unknown) => {
       const isPlain = problem instanceof Problem && problem.status === 400
@@ -124,7 +122,7 @@ export interface NewValue {
 /**
  * Sets a key if it has not changed since it was read.
  *
- * @param seen The version to replace; undefined if the key had no value; null for any.
+ * @param seen The ETag to replace; undefined if the key had no value; null to write regardless.
  * @throws Problem 412 when the key has changed.
  */
 export async function writeKey(

@@ -28,7 +28,7 @@ export async function runQuery(
     throw signal.aborted ? cause : new Problem(0, 'the connection was lost', 'Run the query again.')
   }
   const request = { method: 'POST', body: JSON.stringify(text), signal } as const
-  // `ask` would end a subscription after some seconds.
+  // `ask` has a time limit, which would end a subscription.
   const response = isLive
     ? await fetch('/v1/subscriptions', request).catch(lost)
     : await ask('/v1/queries', request)

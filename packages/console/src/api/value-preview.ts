@@ -12,14 +12,14 @@ export interface Preview {
   readonly text: string
 }
 
-/** This many fit on the widest page; the stylesheet cuts off the rest. */
+/** This many bytes fit on the widest page; the stylesheet cuts off the rest. */
 const BYTES_SHOWN = 64
-/** The format of streams with consumer groups, and where their head has the number of these. */
+/** The format version of streams with groups, and the offset of the group count in their head. */
 const GROUPS_VERSION = 2
 const STREAM_GROUPS_AT = 40
 const TYPES = ['hash', 'list', 'set', 'sortedSet', 'stream'] as const
 
-/** A value on one line of a list, shortened to `lengthMax` characters. */
+/** Formats a value for one line of a list, shortened to `lengthMax` characters. */
 export function previewOf(value: unknown, lengthMax = 200): Preview {
   const { kind, text } = describe(value)
   const short = text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text

@@ -15,20 +15,15 @@ interface LineChartProps {
   readonly times: readonly number[]
   readonly lines: readonly Line[]
   format(value: number): string
-  /** A new number means new colours: the chart is drawn again. */
+  /** Changes whenever the colour theme does, so that the chart is drawn again. */
   readonly theme: number
 }
 
 const HEIGHT = 180
-/**
- * Distances between the times below the chart. These show whole seconds, so shorter steps would
- * repeat them.
- */
+/** The allowed steps of the time axis. Its labels show whole seconds, so no step is shorter. */
 const TIME_STEPS_MS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600].map((seconds) => seconds * 1_000)
 
-/**
- * Lines over time. The text above them shows the values under the pointer, or else the latest ones.
- */
+/** A chart of lines over time. The legend shows the values under the pointer, or the latest. */
 export function LineChart({ title, times, lines, format, theme }: LineChartProps) {
   const place = useRef<HTMLDivElement>(null)
   const legend = useRef<HTMLDListElement>(null)

@@ -4,7 +4,7 @@ import { angleBetween, nearest, type Vector } from './sky'
 /** A member and its distance from a partition. */
 export interface Neighbour {
   readonly member: PlacementMember
-  /** The member's vector that is nearest to the partition: only this one counts. */
+  /** The member's vector that is nearest to the partition. Its other vectors do not count. */
   readonly vector: Vector
   /** In degrees. */
   readonly angle: number

@@ -1,7 +1,7 @@
 /**
- * Draws the sphere of the placement's vectors as a star chart, by an azimuthal equidistant
- * projection. A plane can show little of ten dimensions. It keeps what decides on replicas: the
- * distance from the centre is the angle to it. A star's direction from the centre only serves to
+ * Projects the placement's ten-dimensional vectors onto a star chart (azimuthal equidistant
+ * projection). The chart preserves what decides on replicas: a star's distance from the centre is
+ * the angle between its vector and the centre's. A star's direction from the centre only serves to
  * keep the stars apart. Pure.
  *
  * @see docs/internals/placement.md
@@ -10,7 +10,7 @@
 export type Vector = readonly number[]
 
 export interface Star {
-  /** 1 is the horizon, at a right angle to the centre. */
+  /** The centre is at (0, 0). A distance of 1 is the horizon, 90 degrees from the centre. */
   readonly x: number
   readonly y: number
   /** The angle to the centre, in degrees. */
@@ -23,16 +23,14 @@ export class Sky {
   private readonly right: Vector
   private readonly up: Vector
 
-  /**
-   * @param spread Vectors that should be far apart in the chart; the first two that differ decide.
-   */
+  /** @param spread Vectors to keep apart in the chart. The first two usable ones set its axes. */
   constructor(centre: Vector, spread: readonly Vector[] = []) {
     this.centre = normalise(centre)
     const directions: Vector[] = []
     for (const candidate of [...spread, ...axes(centre.length)]) {
       let rest = without(normalise(candidate), this.centre)
       for (const direction of directions) rest = without(rest, direction)
-      // A candidate in the plane of the earlier directions adds none.
+      // A candidate that lies in the span of the earlier directions adds no new direction.
       if (dot(rest, rest) > 1e-6) directions.push(normalise(rest))
       if (directions.length === 2) break
     }
@@ -58,7 +56,7 @@ export function angleBetween(one: Vector, other: Vector): number {
   return (Math.acos(Math.min(1, Math.max(-1, cosine))) * 180) / Math.PI
 }
 
-/** The vector of a node that counts for a partition: the nearest one. */
+/** Returns the vector nearest to `to`. Only this vector of a node counts for a partition. */
 export function nearest(vectors: readonly Vector[], to: Vector): Vector {
   return vectors.reduce((best, each) => (dot(each, to) > dot(best, to) ? each : best))
 }
@@ -78,7 +76,7 @@ function normalise(vector: Vector): Vector {
   return vector.map((coordinate) => coordinate / length)
 }
 
-/** A vector without its part along a direction of length 1. */
+/** Returns `vector` without its component along the unit vector `direction`. */
 function without(vector: Vector, direction: Vector): Vector {
   const share = dot(vector, direction)
   return vector.map((coordinate, lane) => coordinate - share * direction[lane]!)

@@ -1,7 +1,4 @@
-/**
- * Rates between two answers of `GET /v1/traffic`, whose counters begin at 0 when a node starts.
- * Pure.
- */
+/** Computes rates from two answers of `GET /v1/traffic`. A node's counters restart with it. */
 
 import type { MemberTraffic as CurrentTraffic, Percentiles } from '@cassiopeia/protocol'
 
@@ -23,7 +20,7 @@ export interface Rates {
 
 export interface Moment {
   readonly atMs: number
-  /** The sum over all members, per second; null if no member could be compared. */
+  /** The sum over all members, per second; null if no member has a rate for this interval. */
   readonly rates: Rates | null
   /** The slowest member's value, because percentiles of several members cannot be added up. */
   readonly readP99Ms: number | null
@@ -32,7 +29,7 @@ export interface Moment {
 
 const COUNTERS = ['reads', 'writes', 'failures'] as const
 
-/** Per second. Undefined if one of the answers lacks the member, or if it restarted in between. */
+/** A member's rates per second. Undefined if an answer lacks the member, or it restarted. */
 export function ratesOf(before: Traffic, after: Traffic, id: string): Rates | undefined {
   const seconds = (after.atMs - before.atMs) / 1_000
   const [from, to] = [before, after].map(({ members }) => members.find((each) => each.id === id))

@@ -6,7 +6,7 @@ interface FolderPathProps {
   readonly onFolder: (prefix: KeyName) => void
 }
 
-/** The folders that lead to a prefix, each of which can be opened. */
+/** Breadcrumbs: the folders that lead to a prefix, each as a button. */
 export function FolderPath({ prefix, onFolder }: FolderPathProps) {
   const isText = typeof prefix === 'string'
   const nameOf = (text: string): KeyName => (isText ? text : { $bytes: btoa(text) })

@@ -27,7 +27,7 @@ export function KeyspaceChoice({ names, onChoose }: KeyspaceChoiceProps) {
         value={chosen}
         onChange={(event) => {
           onChoose(event.currentTarget.value)
-          // The view is made anew for the other keyspace, and this element with it.
+          // Changing the keyspace remounts the view and this element, so restore the focus.
           requestAnimationFrame(() =>
             document.querySelector<HTMLElement>('[name=keyspace]')?.focus(),
           )

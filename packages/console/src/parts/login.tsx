@@ -5,7 +5,7 @@ import { type Problem, problemOf } from '../api/problem'
 import { ProblemNote } from './problem-note'
 import { takeFocus } from './take-focus'
 
-/** Exchanges a password for a cookie that scripts cannot read, not even this one. */
+/** Exchanges a password for a session cookie that no script can read, not even this page's. */
 export function Login({ onSession }: { readonly onSession: (session: Session) => void }) {
   const [user, setUser] = useState('')
   const [password, setPassword] = useState('')

@@ -17,8 +17,8 @@ export function ProblemNote({ problem }: { readonly problem: Problem }) {
 }
 
 /**
- * Makes a sentence of a node's message. These begin in lower case and have no full stop, as they
- * are also parts of longer messages.
+ * Capitalises a node's message and adds a full stop. Nodes send neither, because a message may be
+ * part of a longer one.
  */
 export function sentence(text: string): string {
   const first = text.slice(0, 1).toUpperCase() + text.slice(1)

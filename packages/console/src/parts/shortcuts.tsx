@@ -1,7 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import { Dialog } from './dialog'
 
-/** A single key that does something, and its description. */
 export interface Shortcut {
   readonly key: string
   readonly does: string
@@ -10,7 +9,7 @@ export interface Shortcut {
 
 const STORED_AS = 'cassiopeia-shortcuts'
 
-/** Keys typed into a field are text, and those with Ctrl, Alt or Meta belong to the browser. */
+/** Ignores keys typed into a field or dialog, and the browser's Ctrl, Alt and Meta keys. */
 function isForPage({ target, ctrlKey, metaKey, altKey }: KeyboardEvent): boolean {
   const isField = target instanceof Element && target.closest('input, textarea, select, dialog')
   return !isField && !ctrlKey && !metaKey && !altKey

@@ -6,7 +6,7 @@ interface StepProgressProps {
   readonly onStop: () => void
 }
 
-/** Says how far unfinished work has come, and lets the user stop it. */
+/** Shows the progress of long-running work, and lets the user stop it. */
 export function StepProgress({ text, share, isRunning, onStop }: StepProgressProps) {
   return (
     <div class="buttons">

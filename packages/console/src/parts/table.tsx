@@ -20,7 +20,7 @@ export function untitled(title: string): Column {
 export function Table(props: {
   readonly label: string
   readonly class?: string
-  /** A text is the title of a plain column. `false` and `undefined` are left out. */
+  /** A string is the title of a plain column. `false` and `undefined` are left out. */
   readonly columns: readonly (Column | string | false | undefined)[]
   /** One or more `tbody` elements. */
   readonly children: ComponentChildren

@@ -10,7 +10,7 @@ export interface Answered<Answer> {
 }
 
 /**
- * Sends one request for each change of `inputs`, and aborts the one before.
+ * Sends a request whenever `inputs` change, and aborts the previous request.
  *
  * @param request Undefined if there is nothing to ask.
  */
@@ -20,8 +20,7 @@ export function useAnswer<Answer>(
 ): Answered<Answer> {
   const [state, setState] = useState<Omit<Answered<Answer>, 'again'>>({ isPending: true })
   const [round, setRound] = useState(0)
-  // `request` is a new function each time the component renders, so `inputs` say when it has
-  // changed.
+  // `request` is a new function on each render, so the effect depends on `inputs` instead.
   useEffect(() => {
     if (request === undefined) {
       setState({ isPending: false })

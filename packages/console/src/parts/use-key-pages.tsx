@@ -19,7 +19,7 @@ export interface KeyPages {
   /** Whether the search has ended, and no page has any entry. */
   readonly isEmpty: boolean
   readonly isRunning: boolean
-  /** The search's problem or progress. It goes below the entries, which it would otherwise move. */
+  /** The search's error or progress. Show it below the entries, so that they do not jump. */
   readonly notes: ComponentChildren
   /** The buttons that turn the pages. */
   readonly buttons: ComponentChildren
@@ -43,7 +43,7 @@ export function useKeyPages(
   const firstPage = useMemo(() => [{ from: '', index: 0 }], [list])
   const starts =
     turned?.list === list && turned.starts[0] === firstPage[0] ? turned.starts : firstPage
-  // A page stays while the next one loads, so its numbers and buttons follow its own query.
+  // The old page stays visible while the next loads, so each result carries its own query.
   async function* steps(signal: AbortSignal) {
     const query = { layout, from: starts.at(-1)!.from, limit: PAGE_ENTRIES }
     for await (const found of searchPage(filter, query, signal)) yield { ...found, list, starts }

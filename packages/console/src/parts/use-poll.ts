@@ -3,7 +3,6 @@ import { askJson } from '../api/ask'
 import { type Problem, problemOf } from '../api/problem'
 
 export interface Poll<Answer> {
-  /** The latest answer. */
   readonly answer?: Answer
   /** Why there is no newer answer. */
   readonly problem?: Problem

@@ -8,7 +8,7 @@ const EVERY_MS = 2_000
 export interface SessionState {
   /** Undefined until the node has answered. */
   readonly session?: Session | undefined
-  /** The latest session with a login. It stays the same object while nothing in it changes. */
+  /** The latest logged-in session, kept after a logout. The same object until it changes. */
   readonly latest?: Session | undefined
   /** Why the first answer is missing. */
   readonly problem?: Problem | undefined

@@ -2,7 +2,7 @@ import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { type Problem, problemOf } from '../api/problem'
 
 export interface Steps<State> {
-  /** The latest state. That of the run before stays until the first step has ended. */
+  /** The latest state. The previous run's state stays until the new run's first step ends. */
   readonly state?: State | undefined
   readonly problem?: Problem
   readonly isRunning: boolean
@@ -13,8 +13,8 @@ export interface Steps<State> {
 }
 
 /**
- * Runs work of any length, which yields its state after each step. A change of `inputs` ends the
- * run and begins another. A step that ignores the signal is completed when the user stops the run.
+ * Runs long work that yields its state after each step. A change of `inputs` aborts the run and
+ * starts a new one. When the user stops a run, a step that ignores the signal still completes.
  *
  * @param steps Undefined if there is nothing to do.
  */

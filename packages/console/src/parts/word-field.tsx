@@ -34,7 +34,7 @@ interface WordFieldProps {
 }
 
 export function WordField({ label, draft, rows = 1, onChange }: WordFieldProps) {
-  // A label around a text area would have the area's content in its name.
+  // The label is linked by id: wrapped around the text area, it would include the area's text.
   const id = useId()
   return (
     <div class="word">

@@ -20,7 +20,6 @@ interface ChangesViewProps {
   readonly onKey: (key: KeyName) => void
 }
 
-/** Shows changes to keys as they happen. */
 export function ChangesView({ keyspaces, onKey }: ChangesViewProps) {
   const keyspace = useKeyspace()
   const [draft, setDraft] = useState('')

@@ -12,10 +12,10 @@ interface DeleteFileDialogProps {
   readonly onDone: (said: string) => void
 }
 
-/** Takes back one upload of a file. */
+/** Removes one reference to a file. Each upload adds one; the last removal deletes the file. */
 export function DeleteFileDialog({ file, onClose, onDone }: DeleteFileDialogProps) {
   const [problem, setProblem] = useState<Problem>()
-  /** Disables the button, as a second click would take back another upload. */
+  /** Disables the button, because a second click would remove another reference. */
   const [isBusy, setBusy] = useState(false)
   const { name = shortKey(file), references } = file
   const run = async (event: Event) => {

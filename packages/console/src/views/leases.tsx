@@ -8,7 +8,7 @@ import { ProblemNote } from '../parts/problem-note'
 import { Table } from '../parts/table'
 import { useAnswer } from '../parts/use-answer'
 
-/** The answer to `GET /v1/leases`, whose fences are decimal. */
+/** The answer to `GET /v1/leases`. Its fencing tokens are written in decimal. */
 interface LeasesPage {
   readonly leases: readonly ListedLease[]
   readonly more: boolean

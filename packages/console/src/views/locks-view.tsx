@@ -12,9 +12,9 @@ import type { Permits } from '../permits'
 import { systemPrefixesBelow } from '../system-prefixes'
 import { Leases } from './leases'
 
-/** A line may have thousands of entries. The lock's key shows them all. */
+/** A lock's queue may have thousands of entries. Opening the lock's key shows them all. */
 const ENTRIES_SHOWN = 5
-/** This many digits tell the random ids of a line apart. */
+/** This many digits are enough to tell apart the random ids in a lock's queue. */
 const ID_DIGITS = 8
 
 interface LocksViewProps {
@@ -23,7 +23,6 @@ interface LocksViewProps {
   readonly onKey: (key: KeyName) => void
 }
 
-/** Locks and leases, with their holders. */
 export function LocksView({ permits, keyspaces, onKey }: LocksViewProps) {
   const [draft, setDraft] = useState('')
   const [{ prefix, round }, setQuery] = useState({ prefix: '', round: 0 })
@@ -63,7 +62,7 @@ interface LocksProps {
   readonly onKey: (key: KeyName) => void
 }
 
-/** No index lists the locks, so they are searched among all keys, and not refreshed by a timer. */
+/** Locks have no index and are found by scanning all keys, so no timer refreshes this list. */
 function Locks({ prefix, round, onKey }: LocksProps) {
   const keyspace = useKeyspace()
   const except = systemPrefixesBelow(keyspace, prefix).filter(

@@ -18,7 +18,7 @@ const PATH = `/v1/watch?values=present&prefix=${SERVICES_PREFIX}`
 const SHOWN_EVERY_MS = 250
 /** A longer table makes each change slow to draw. */
 const ROWS_MAX = 500
-/** The node's copy is reported as old beyond this age. */
+/** The list is marked as out of date if the node's copy of the services is older than this. */
 const STALE_MS = 20_000
 
 /** Shows the instances of all services, and follows their changes. */
@@ -96,7 +96,7 @@ function Row(props: { readonly instance: Instance; readonly onKey: (key: KeyName
   )
 }
 
-/** `instances` is undefined until the list was complete once. */
+/** `instances` is undefined until the first complete list has arrived. */
 function useInstances() {
   const [instances, setInstances] = useState<readonly Instance[]>()
   const [isStale, setStale] = useState(false)

@@ -125,7 +125,7 @@ function Rows({ result }: { readonly result: SqlResult }) {
   )
 }
 
-/** The schema is read only when it is opened, as the node loads SQL for it. */
+/** Reads the schema only when the user opens it, because the node must load SQL to answer. */
 function Schema() {
   const [isOpen, setOpen] = useState(false)
   const [schema, setSchema] = useState<string | Problem>()

@@ -16,21 +16,17 @@ export type HttpListener = (
 export interface HttpServerOptions {
   /** The limit for a request's first line and headers. A longer request is answered with 431. */
   readonly headerBytesMax: number
-  /**
-   * How long clients are told to expect an idle connection to stay open. The owner of the server
-   * must honour it.
-   */
+  /** The keep-alive time that clients are told. The server's owner must honour it. */
   readonly idleMs: number
 }
 
 /**
- * The HTTP server of Node.js, for connections of the `Network` port, real or simulated. It reads
- * requests and writes answers without ever seeing a socket. So one parser, which the Node.js
- * project maintains, serves real and simulated networks, and any handler for `node:http` can be
- * used.
+ * Runs the HTTP server of Node.js on connections of the `Network` port instead of sockets. So one
+ * parser, which the Node.js project maintains, serves real and simulated networks, and any handler
+ * for `node:http` can be used.
  *
- * It has no timeouts, because those of Node.js are socket timers. The owner closes slow
- * connections.
+ * This server has no timeouts, because Node.js implements them with socket timers. The server's
+ * owner must close slow connections.
  */
 export class HttpServer {
   private server: Server | undefined
@@ -58,7 +54,7 @@ export class HttpServer {
     // Loaded when first needed, since most processes never speak HTTP.
     const { createServer } = require('node:http') as typeof import('node:http')
     const { headerBytesMax, idleMs } = this.options
-    // The listener checks for a missing Host header, and explains it.
+    // The listener checks for a missing Host header itself, so that it can explain the error.
     const server = createServer({ maxHeaderSize: headerBytesMax, requireHostHeader: false })
     server.keepAliveTimeout = idleMs
     // A client that closes its side after the request, as `nc` does at the end of its input, still
@@ -72,7 +68,7 @@ export class HttpServer {
       // A write after the end causes an 'error' event, which would end the process without a
       // listener.
       response.on('error', () => response.destroy())
-      // Node.js would read the machine's clock.
+      // Set the date from our clock. Node.js would use the machine's, even in a simulation.
       response.setHeader('Date', new Date(this.clock.wallMs()).toUTCString())
       this.listener(request, response, stream)
     }
@@ -91,13 +87,14 @@ export class HttpServer {
   }
 }
 
-/** A piece of input has the first lines of requests only within this many bytes. */
+/** Input is cut into pieces at the first request line after this many bytes. */
 const PIECE_BYTES = 1024
 const VERSION = Buffer.from('HTTP/1.')
 
 /**
- * Where the next piece of input ends. Node.js stops reading while answers are not read, but parses
- * a piece to its end. One chunk can hold two thousand requests, whose objects take 10 MB.
+ * Returns where the next piece of input ends. Node.js stops parsing while the client does not read
+ * its answers, but only between pieces. Uncut, one chunk could hold two thousand pipelined
+ * requests, whose objects take 10 MB.
  */
 function pieceEnd(bytes: Buffer, from: number): number {
   const at = bytes.length - from > PIECE_BYTES ? bytes.indexOf(VERSION, from + PIECE_BYTES) : -1
@@ -114,11 +111,11 @@ export class HttpStream extends Duplex {
   isAssembling = false
   /** Whether reading is paused until the parser has taken what has arrived. */
   isHeld = false
-  /** See `block`. */
+  /** Whether the owner has paused reading with `block`. */
   private isBlocked = false
   /** Called when the system has taken the last write. */
   private onFlushed: (() => void) | undefined
-  /** How much of `writableLength` was passed to the connection. */
+  /** How many bytes of `writableLength` were already passed to the connection. */
   private passedBytes = 0
   private readonly responses = new Set<HttpResponse>()
 
@@ -135,7 +132,7 @@ export class HttpStream extends Duplex {
   get queuedBytes(): number {
     let bytes = this.writableLength - this.passedBytes
     for (const { socket, writableLength } of this.responses) {
-      // Only the first answer writes to this stream. The others keep their output themselves.
+      // Only the first response is attached to this stream. The others buffer their own output.
       if (socket === null) bytes += writableLength
     }
     return this.destroyed ? 0 : Math.max(0, bytes)
@@ -148,11 +145,11 @@ export class HttpStream extends Duplex {
 
   /** Takes the next bytes of the connection. */
   receive(chunk: Buffer): void {
-    // After the last answer the rest is ignored.
+    // Input that arrives after the last response is ignored.
     if (this.writableEnded || this.destroyed) return
     this.isAssembling = true
     this.chunks += 1
-    // Copied, because the parser returns parts of it that are read later.
+    // Copied, because the parser hands out views of the chunk that are read later.
     const copy = Buffer.from(chunk)
     let hasSpace = true
     for (let at = 0; at < copy.length; ) {
@@ -165,7 +162,7 @@ export class HttpStream extends Duplex {
     this.connection.pause()
   }
 
-  /** Stops reading from the connection even if the parser would take more, or goes on. */
+  /** Pauses reading from the connection even if the parser would take more, or lifts that pause. */
   block(isBlocked: boolean): void {
     if (isBlocked === this.isBlocked || this.destroyed) return
     this.isBlocked = isBlocked
@@ -180,14 +177,14 @@ export class HttpStream extends Duplex {
     onFlushed?.()
   }
 
-  /** The client sends no more, but may still read. */
+  /** Call it when the client has closed its sending side. The client may still read. */
   ended(): void {
     if (!this.destroyed) this.push(null)
   }
 
   /**
    * Answers bytes that are not a complete request, then closes the connection.
-   * @param status The status with its reason: 400 Bad Request.
+   * @param status The code and its reason phrase, such as '400 Bad Request'.
    */
   refuse(status: string, type: string, body: string): void {
     if (this.writableEnded || this.destroyed) return
@@ -229,7 +226,7 @@ export class HttpStream extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    // After the last answer the client may still have to read it; `end` waits some time for that.
+    // After a clean finish, `connection.end` gives the client time to read the last response.
     if (!this.writableFinished) this.connection.destroy()
     done(error)
   }

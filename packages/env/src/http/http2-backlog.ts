@@ -10,12 +10,12 @@ export interface SpareMemory {
 }
 
 /**
- * Bounds the parts of bodies that have arrived on one HTTP/2 connection and were not read yet.
+ * Bounds the unread bytes of request bodies on one HTTP/2 connection.
  *
- * The windows of HTTP/2 cannot do that: a window that is wide enough for a distant upload applies
- * to each of a thousand streams, and Node.js cannot set it for a single one. So the connection is
- * not read while it needs spare memory and there is none. TCP then holds the client back, also
- * with its other requests, until this connection's own backlog has shrunk.
+ * HTTP/2's flow control cannot do that: a window that is wide enough for a distant upload applies
+ * to each of a thousand streams, and Node.js cannot set the window of a single stream. So the
+ * connection is paused while it borrows from `SpareMemory` and that memory is used up. TCP then
+ * holds back all requests of the client, until this connection's own backlog has shrunk.
  */
 export class Http2Backlog {
   /** The unread bytes of each request with a body, when they were last counted. */
@@ -28,7 +28,7 @@ export class Http2Backlog {
     private readonly block: (isBlocked: boolean) => void,
   ) {}
 
-  /** Counts a body until its stream closes. The stream must be paused or have its reader. */
+  /** Counts a body until its stream closes. The stream must be paused or already have a reader. */
   add(body: Readable): void {
     this.bodies.set(body, 0)
     body.on('data', () => {
@@ -42,7 +42,7 @@ export class Http2Backlog {
     })
   }
 
-  /** Call it after each chunk of the connection. A paused stream reports nothing by itself. */
+  /** Call it after each chunk of the connection, because paused streams emit no 'data' events. */
   recount(): void {
     for (const body of this.bodies.keys()) this.count(body)
     this.settle()

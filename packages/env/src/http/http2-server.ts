@@ -7,7 +7,7 @@ import { Http2Backlog, type SpareMemory } from './http2-backlog'
 import { Http2StreamConnection } from './http2-stream'
 
 export interface Http2ServerOptions {
-  /** The limit of HTTP/1.1, which answers with 431. Far longer headers reset their stream. */
+  /** Headers above this size get a 431, as in HTTP/1.1. Above twice this, the stream is reset. */
   readonly headerBytesMax: number
   /** How many requests one connection may have at the same time. Clients hold back the others. */
   readonly streamsMax: number
@@ -17,7 +17,7 @@ export interface Http2ServerOptions {
 export interface Http2Link {
   receive(chunk: Buffer): void
   drained(): void
-  /** Closes the connections of all requests, too. */
+  /** Call it when the connection has closed. It also closes each request's `Connection`. */
   closed(): void
   /** Refuses new requests, and closes the connection when the others are answered. */
   goAway(): void
@@ -25,22 +25,22 @@ export interface Http2Link {
 
 /**
  * The memory limit that Node.js applies to one connection, in MB. Above it, new requests are
- * refused, so the limit must be more than a slice of output for each stream.
+ * refused, so it must cover a slice of output (`SLICE_BYTES`) for every stream.
  */
 const SESSION_MEGABYTES_MAX = 128
 /** How much of a body a client may send in a round trip. TCP's own window is usually smaller. */
 const WINDOW_BYTES = 8 * 1024 * 1024
-/** One chunk may hold a thousand requests, and each takes up to a millisecond to begin. */
+/** Limits new requests per turn: a chunk may hold a thousand, each taking up to 1 ms to start. */
 const STARTS_PER_TURN = 64
-/** See `SpareMemory`. */
+/** The memory for unread request bodies that all connections share: see `Http2Backlog`. */
 const SPARE_BYTES = 32 * 1024 * 1024
 
 /**
- * HTTP/2 for clients that begin with its preface, on connections of the `Network` port. Each
- * request becomes a `Connection` of its own that speaks HTTP/1.1. So one implementation of logins,
- * limits and timeouts serves both versions.
+ * Serves HTTP/2 with prior knowledge on connections of the `Network` port. Each request becomes a
+ * `Connection` of its own that speaks HTTP/1.1. So one implementation of logins, limits and
+ * timeouts serves both versions.
  *
- * Like `HttpServer`, it leaves it to the owner to close slow connections.
+ * As with `HttpServer`, the owner must close slow connections.
  */
 export class Http2Server {
   private readonly server: NodeServer
@@ -79,7 +79,7 @@ export class Http2Server {
       stream.on('error', () => {})
       // Node.js reports a stream a tick after it has begun, and it may have been reset since.
       if (stream.destroyed) return
-      // After a reset without an error, Node.js would wait until the request has been read.
+      // After a reset without an error, Node.js would keep the stream until its body is read.
       stream.on('aborted', () => stream.destroy())
       stream.pause()
       if (!stream.endAfterHeaders) backlog.add(stream)

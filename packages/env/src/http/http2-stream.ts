@@ -7,22 +7,22 @@ import type { Timer, Timers } from '../ports/timers'
 const SLICE_BYTES = 64 * 1024
 /** After `end`, the stream is reset if the client takes nothing for this long. */
 const LINGER_MS = 60_000
-/** Headers about a connection, which HTTP/2 does not allow. */
+/** Hop-by-hop headers, which HTTP/2 does not allow. */
 const CONNECTION_HEADERS = /^(connection|keep-alive|transfer-encoding|upgrade)$/
 const HEAD_END = '\r\n\r\n'
 const CRLF = Buffer.from('\r\n')
 const LAST_CHUNK = Buffer.from('0\r\n\r\n')
 
 /**
- * One stream of HTTP/2 as a connection with one request of HTTP/1.1. The owner writes the answer
- * without chunks, and then calls `end`. Any other way to close resets the stream, so the client
- * knows that the answer is incomplete.
+ * Presents one HTTP/2 stream as a connection that carries one HTTP/1.1 request. The owner writes
+ * the response without chunked encoding, and then calls `end`. Any other way of closing resets the
+ * stream, so the client knows that the response is incomplete.
  */
 export class Http2StreamConnection implements Connection {
   bufferedBytes = 0
   sentBytes = 0
   private handlers: ConnectionHandlers | undefined
-  /** The answer's head, as far as it is written. Undefined when the head has been sent. */
+  /** The part of the response's head that is written so far. Undefined once the head is sent. */
   private head: Buffer | undefined = Buffer.alloc(0)
   private unsent: Buffer[] = []
   private isSending = false
@@ -71,7 +71,7 @@ export class Http2StreamConnection implements Connection {
       handlers.onData(isChunked ? Buffer.concat([size, part, CRLF]) : part)
     })
     stream.on('end', () => {
-      // Node.js also emits 'end' after a reset, and a part of a body must not pass for all of it.
+      // Node.js also emits 'end' after a reset. A truncated body must not look complete.
       if (isChunked && !this.isClosed) handlers.onData(Buffer.from(LAST_CHUNK))
     })
   }
@@ -112,7 +112,7 @@ export class Http2StreamConnection implements Connection {
   }
 
   destroy(): void {
-    // Without an error, the reset would have the code NO_ERROR, which clients take for the end.
+    // Without an error, the reset's code would be NO_ERROR, which clients take as success.
     this.stream.destroy(new Error('the answer was cut off'))
   }
 
@@ -124,7 +124,7 @@ export class Http2StreamConnection implements Connection {
     return this.stream.closed || this.stream.destroyed
   }
 
-  /** Sends the complete heads in these bytes. @returns the beginning of the body. */
+  /** Sends each complete response head in `bytes`. Returns the body bytes that follow. */
   private takeHead(bytes: Buffer): Buffer {
     const length = bytes.indexOf(HEAD_END)
     if (length < 0) {
@@ -183,7 +183,7 @@ function takeSlice(parts: Buffer[]): Buffer {
   return large.subarray(0, SLICE_BYTES)
 }
 
-/** Node.js has already refused headers with line breaks, and a wrong Content-Length. */
+/** Builds an HTTP/1.1 head. Node.js has already refused line breaks and a wrong Content-Length. */
 function requestHead(headers: IncomingHttpHeaders, isChunked: boolean): Buffer {
   const { ':method': method, ':path': path = '', ':authority': authority, host } = headers
   const lines = [`${method} ${path} HTTP/1.1`, 'connection: close']

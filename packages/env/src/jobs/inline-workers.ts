@@ -13,8 +13,8 @@ import { plainData } from './plain-data'
 
 /**
  * Runs jobs on the event loop, with the given ports. Bytes are passed by reference, and `transfer`
- * has no effect; everything else behaves as on a thread. Start, progress and end of a job each
- * happen in a turn of their own, by `timers.soon`, which the simulator controls.
+ * has no effect; everything else behaves as on a thread. A job's start, each progress message and
+ * its end are each scheduled with `timers.soon`, so the simulator controls them.
  */
 export class InlineWorkers implements Workers {
   constructor(private readonly ports: WorkerPorts) {}

@@ -5,7 +5,7 @@ export interface ErrorDescription {
   readonly message: string
   readonly name: string
   readonly stack: string | undefined
-  /** Its own enumerable fields, if they are plain data. */
+  /** The error's own enumerable fields, if they are plain data. */
   readonly fields: Readonly<Record<string, unknown>>
 }
 

@@ -9,7 +9,7 @@ export interface JobRunner {
   perform(job: unknown, options: JobOptions): Promise<unknown>
   /** Asks the running job to end. */
   cancel(): void
-  /** Frees what the jobs ran on. A job that is still running on a thread fails. */
+  /** Frees the runner's thread, if any. A job that is still running on that thread fails. */
   stop(): Promise<void>
 }
 
@@ -75,7 +75,7 @@ export class JobQueue implements WorkerHandle {
     this.whenIdle?.()
   }
 
-  // Rejects through the timers, because nothing may settle after the end of a simulated process.
+  // Rejects through `timers`, so that no promise settles after a simulated process has ended.
   private drop(queued: QueuedJob): void {
     this.timers.soon(() => queued.reject(canceledError()))
   }

@@ -10,9 +10,7 @@ export function plainData(value: unknown): unknown {
 
 const OWN_FIELD = { writable: true, enumerable: true, configurable: true }
 
-/**
- * @param copies The copies of objects met so far. They preserve shared references and end cycles.
- */
+/** @param copies The objects copied so far. This preserves shared references and ends cycles. */
 function copy(value: unknown, copies: Map<object, unknown>): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw cloneError(value)
   if (typeof value !== 'object' || value === null) return value
@@ -34,7 +32,7 @@ function copy(value: unknown, copies: Map<object, unknown>): unknown {
   const fields: Record<string, unknown> = {}
   copies.set(value, fields)
   for (const [name, field] of Object.entries(value)) {
-    // An assignment to this name would set the prototype, unless the object has such a field.
+    // Define the field first: a plain assignment to `__proto__` would set the prototype.
     if (name === '__proto__') Object.defineProperty(fields, name, OWN_FIELD)
     fields[name] = copy(field, copies)
   }

@@ -7,7 +7,7 @@ const REQUEST_MS = 20_000
 /** An answer has one set of credentials, which takes a few KiB. */
 const ANSWER_BYTES_MAX = 1024 * 1024
 
-/** The library has some 400 KiB, so it is loaded by the first call. */
+/** AWS's default credential chain. Its library has about 400 KiB, so the first call loads it. */
 export function nodeAwsChain(http: HttpClient): AwsCredentialChain {
   let chain: AwsCredentialChain | undefined
   const requestHandler = { handle: (request: AwsRequest) => send(http, request) }
@@ -15,7 +15,7 @@ export function nodeAwsChain(http: HttpClient): AwsCredentialChain {
     chain ??= loadAwsLibrary().defaultProvider({
       // Otherwise the library reads each file only once in the life of the process.
       ignoreCache: true,
-      // The library knows no proxies. It asks the agents of containers and machines directly.
+      // The library ignores proxies, so we send its requests, except those to metadata services.
       ...(namesProxy(process.env) && { parentClientConfig: { requestHandler } }),
     })
     return chain(options)

@@ -3,8 +3,8 @@ import type { Clock } from '../ports/clock'
 import { withRealTime } from '../program-scope'
 
 /**
- * Machines without a battery start in 1970, or in another past year, until NTP has set their
- * clocks. Raise this now and then, but never beyond the date of a release.
+ * An earlier wall clock is not set yet: machines without a battery start in 1970, or another past
+ * year, until NTP runs. Raise this now and then, but never beyond the date of a release.
  */
 const EARLIEST_MS = Date.UTC(2025, 0, 1)
 

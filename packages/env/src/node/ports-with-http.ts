@@ -7,7 +7,7 @@ import { nodeHttpClient } from './network/node-http-client'
 import { nodePorts } from './node-ports'
 import { NodeProfiler } from './v8/node-profiler'
 
-/** `nodePorts`, and those for buckets, collectors and profiles, which the SDK does not contain. */
+/** `nodePorts`, plus ports that the SDK leaves out: HTTP, AWS credentials, the profiler. */
 export function nodePortsWithHttp(options: { logger?: Logger } = {}): Ports {
   const http = nodeHttpClient()
   return {

@@ -1,4 +1,4 @@
-/** Two readings of time that must never be mixed: intervals from one, stamps from the other. */
+/** Two clocks that must never be mixed: monotonic for intervals, wall time for stamps. */
 export interface Clock {
   /**
    * Milliseconds (fractional) from an arbitrary origin of this process; never goes back and is not
@@ -8,8 +8,8 @@ export interface Clock {
   /** Whole milliseconds since the Unix epoch; may jump either way. For stamps and expiry only. */
   wallMs(): number
   /**
-   * The earliest time that can be right. A wall clock that shows less has not been set, because the
-   * program is younger than that. Absent: any time may be right.
+   * The earliest plausible wall time: the program did not exist before it. A wall clock that shows
+   * less has not been set. If absent, any time may be right.
    */
   readonly earliestMs?: number
 }

@@ -24,7 +24,7 @@ export interface ConfigFiles {
   isMounted(path: string): Promise<boolean>
   /**
    * Replaces the contents of a file, durably but not atomically. If the disk is full, the old
-   * contents stay. Without `bytes` it only checks that it may.
+   * contents stay. Without `bytes`, it only checks that the file can be written.
    */
   overwrite(path: string, bytes?: Buffer): Promise<void>
   /**

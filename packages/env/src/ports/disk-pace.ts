@@ -1,14 +1,14 @@
 /** A read from a disk that takes this long must not run on the event loop. */
 const SLOW_MS = 5
-/** A read that takes this long keeps a disk slow, even if the system counts no reads from it. */
+/** While the disk is slow, a read this long counts as slow even if no disk read was counted. */
 const UNCOUNTED_SLOW_MS = 20
 /** A slow disk counts as quick again after this many reads in a row that were not slow. */
 const QUICK_READS = 1_000
 
 /**
- * Tells whether reads have to wait for a slow disk. It learns that from the reads of threads, so the
- * event loop need not block to find out. Time alone ends no slowness: the next read of an idle node
- * is as slow as the last one was. Pure.
+ * Decides whether the disk is slow, so that reads must stay off the event loop. It learns from
+ * reads on pool threads, so the event loop need not block to find out. Only quick reads end the
+ * slow state, never time alone: an idle node's next read is as slow as its last. It does no I/O.
  */
 export class DiskPace {
   /** How many more quick reads it takes until the disk is no longer slow. */
@@ -29,15 +29,16 @@ export class DiskPace {
   }
 
   /**
+   * Records a read that ran on a pool thread.
    * @param tookMs The time until the event loop had the result.
-   * @param idleMs The part of it in which the event loop waited. A busy one sees results late.
+   * @param idleMs The part of `tookMs` in which the loop was idle. A busy loop sees results late.
    */
   noteThreadRead(tookMs: number, idleMs: number): void {
     if (tookMs >= SLOW_MS && this.wasSlowDisk(idleMs)) this.noteSlowRead()
     else if (this.doubts > 0) this.doubts -= 1
   }
 
-  /** Without a read from the disk, the thread has only waited for a processor. */
+  /** If the system counted no disk read, the thread has probably only waited for a processor. */
   private wasSlowDisk(idleMs: number): boolean {
     const before = this.diskReads
     this.diskReads = this.countDiskReads()

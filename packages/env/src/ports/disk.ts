@@ -67,9 +67,9 @@ export interface DiskLock {
   /** Gives the lock up. */
   release(): Promise<void>
   /**
-   * Calls `run` when another process has taken the lock: this one seemed dead because it was
-   * stopped, or its lock files were deleted. The owner must not write anything from then on. Absent
-   * where this cannot happen.
+   * Calls `run` when another process has taken the lock, because this process was paused and seemed
+   * dead, or because its lock files were deleted. The owner must not write anything from then on.
+   * Absent where this cannot happen.
    */
   onLost?(run: () => void): void
   /**
@@ -90,16 +90,16 @@ export interface DiskFile {
    */
   append(buffers: readonly Buffer[]): Promise<void>
   /**
-   * Like `append`, but blocks the event loop. For small writes, which go only to the system's cache
-   * and are done there before another thread would have begun. If it throws, any prefix of the
-   * bytes may have been written.
+   * Like `append`, but blocks the event loop. Use it for small writes, which reach the page cache
+   * faster than another thread could start. If it throws, any prefix of the bytes may have been
+   * written.
    */
   appendSync(buffers: readonly Buffer[]): void
   /**
-   * Extends the file with zeros to `length` bytes. The next appends overwrite them. Syncing these
-   * is cheaper: when a file grows, its new size must be written too, and on most file systems all
-   * files wait for one journal to do so. Must not run during an append. If it rejects, some of the
-   * zeros may have been written, and appends continue as before.
+   * Extends the file with zeros to `length` bytes, which the next appends overwrite. Such appends
+   * are cheaper to sync: when a file grows, its new size must be written too, and on most file
+   * systems that waits for a journal that all files share. Must not run during an append. If it
+   * rejects, some of the zeros may have been written, and appends continue as before.
    */
   preallocate(length: number): Promise<void>
   /**

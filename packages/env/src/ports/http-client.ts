@@ -3,8 +3,8 @@ export interface HttpClient {
   /**
    * Resolves with the complete response, whatever its status. Rejects with an error that has a
    * `code`: 'ETIMEDOUT', 'EMSGSIZE' if the body exceeds `bytesMax`, 'EPROXYREFUSED' or
-   * 'EPROXYFAILED' if a proxy opens no tunnel, or that of the socket or TLS. An aborted request
-   * rejects with the signal's reason.
+   * 'EPROXYFAILED' if a proxy opens no tunnel, or the code of a socket or TLS error. An aborted
+   * request rejects with the signal's reason.
    */
   request(request: HttpClientRequest): Promise<HttpClientResponse>
 }

@@ -6,8 +6,8 @@ import type { DialTls, PeerCertificate, Tls, TlsContext } from './tls'
  */
 export interface Network {
   /**
-   * How many connections this process can have besides the files that it needs itself; undefined
-   * for no limit.
+   * How many connections this process can have and still keep file descriptors for its own files;
+   * undefined for no limit.
    */
   readonly connectionsMax?: number | undefined
   /** Absent if this network cannot encrypt. */
@@ -18,12 +18,12 @@ export interface Network {
    */
   listen(address: Address, accept: (connection: Connection) => void): Promise<Listener>
   /**
-   * Starts connecting at once. `onOpen` or `onClose` follows, but never before `dial` has returned.
-   * With `tls`, `onOpen` follows the TLS handshake, for which the caller sets a time limit. The
-   * connection fails with the code 'ENOTLS' if the other side answers in plain text, and with
-   * 'ECERTIFICATE' if its certificate does not pass the check.
+   * Starts connecting immediately. `onOpen` or `onClose` follows, but never before `dial` has
+   * returned. With `tls`, `onOpen` follows the TLS handshake, for which the caller sets a time
+   * limit. The connection fails with the code 'ENOTLS' if the other side answers in plain text, and
+   * with 'ECERTIFICATE' if its certificate does not pass the check.
    *
-   * @param turn If the name has several addresses, this many move from the front to the back.
+   * @param turn If the host name has several addresses, they are tried from this index on.
    */
   dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls, turn?: number): Connection
 }
@@ -51,12 +51,9 @@ export interface Listener {
 export interface ConnectionHandlers {
   /** The peer has accepted, and TLS is set up. Only for dialled connections and `acceptTls`. */
   onOpen?(): void
-  /**
-   * The next bytes in order. They are in `chunk` only during the call, and the receiver may change
-   * them.
-   */
+  /** The next bytes in order. `chunk` is valid only during the call, and may be modified. */
   onData(chunk: Buffer): void
-  /** More than the high-water mark was buffered, and all of it has been passed to the system. */
+  /** The write buffer had passed the high-water mark, and is empty now. */
   onDrain?(): void
   /**
    * The peer sends no more, but may still read. The owner calls `end` after its last write. Without
@@ -73,8 +70,8 @@ export interface ConnectionHandlers {
 /** One stream of bytes to a peer. */
 export interface Connection {
   /**
-   * Sets the handlers of an accepted connection, once. It delivers nothing before. Dialled
-   * connections already have theirs.
+   * Sets the handlers of an accepted connection, once. No events are delivered before. Dialled
+   * connections get their handlers from `dial`.
    */
   setHandlers(handlers: ConnectionHandlers): void
   /**
@@ -86,10 +83,7 @@ export interface Connection {
   writeAll(parts: readonly Buffer[]): void
   /** How many bytes `write` has accepted and not yet passed to the system. */
   readonly bufferedBytes: number
-  /**
-   * How many bytes were passed to the system so far. While this stays the same, the peer reads
-   * nothing.
-   */
+  /** How many bytes were passed to the system so far. If this stalls, the peer is not reading. */
   readonly sentBytes: number
   /** Stops `onData` until `resume`. The transport's flow control then slows the peer down. */
   pause(): void
@@ -106,14 +100,14 @@ export interface Connection {
   reset(): void
   /** The peer as 'host:port', for logs and errors. */
   readonly remote: string
-  /** The host of this side as the peer sees it, unless something in between changes the address. */
+  /** This side's IP address, as the peer sees it unless something in between translates it. */
   readonly local: string
   /** Set on an encrypted connection, before it delivers anything. */
   readonly channel?: Channel | undefined
   /**
-   * Answers the TLS handshake that an accepted connection has begun with. Call it from the first
-   * `onData`, and set a time limit for `onOpen`. Absent if the network cannot encrypt.
-   * @returns the connection that replaces this one, which has no more events.
+   * Answers the TLS handshake that the peer of an accepted connection has begun. Call it from the
+   * first `onData`, and set a time limit for `onOpen`. Absent if the network cannot encrypt.
+   * @returns the encrypted connection that replaces this one. This one has no more events.
    */
   acceptTls?(firstBytes: Buffer, context: TlsContext, handlers: ConnectionHandlers): Connection
 }

@@ -12,7 +12,7 @@ import type { Usage } from './usage'
 import type { UserFiles } from './user-files'
 import type { Workers } from './workers'
 
-/** Everything outside its own memory that a node or client may use. */
+/** Everything outside its own memory that a node or client may use, real or simulated. */
 export interface Ports {
   readonly clock: Clock
   readonly timers: Timers
@@ -27,7 +27,7 @@ export interface Ports {
   readonly variables?: Readonly<Record<string, string | undefined>>
   /** Finds credentials for S3 where the environment variables have none. */
   readonly awsCredentials?: AwsCredentialChain
-  /** Reads AWS's profiles and authorities. */
+  /** Reads AWS's profile files and CA bundles. */
   readonly userFiles?: UserFiles
   /** Hashes a password off the event loop. If this is absent, hashing blocks the event loop. */
   readonly scrypt?: (
@@ -43,7 +43,7 @@ export interface Ports {
   /**
    * Whether to take a rare but correct path here and now, such as a buffer of one byte or a late
    * timer. `site` names the place in the code, most significant word first. Only the simulator has
-   * it; absent means never.
+   * this port; if it is absent, the answer is always no.
    */
   readonly buggify?: (site: string) => boolean
   /** Changes thresholds and switches shortcuts off. Read it with `tuningOf`. */

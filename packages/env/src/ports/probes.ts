@@ -52,11 +52,11 @@ export interface ProbeResult {
   readonly location?: string | undefined
 }
 
-/** UDP, for servers that answer each datagram with at most one. */
+/** UDP, for servers that send at most one datagram in reply to each. */
 export interface Datagrams {
   /**
-   * @param answer Its promise must not reject.
-   * @throws as `Network.listen` does.
+   * Listens on `address`, and throws like `Network.listen`.
+   * @param answer Returns the reply to a datagram, if any. Its promise must not reject.
    */
   serve(
     address: Address,

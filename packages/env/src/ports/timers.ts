@@ -2,7 +2,7 @@
 export interface Timer {
   /** Prevents the call. */
   cancel(): void
-  /** Lets the process end while this timer is pending. Absent where timers never hold it. */
+  /** Lets the process exit while this timer is pending. Absent if timers never prevent that. */
   unref?(): void
 }
 

@@ -3,7 +3,7 @@
  */
 export interface Tls {
   /**
-   * Makes a key, and a certificate for it that the secret's CA has signed.
+   * Makes a key and a certificate, signed by the CA that is derived from `secret`.
    * @param names Host names and IP addresses.
    */
   issue(
@@ -25,8 +25,8 @@ export interface Tls {
    */
   context(material: TlsMaterial): TlsContext
   /**
-   * Makes a handshake between two contexts, without a network.
-   * @throws Error if it fails for another reason than trust.
+   * Tries a handshake between two contexts in memory, without a network.
+   * @throws Error if it fails for any reason other than an untrusted certificate.
    */
   rehearse(server: TlsContext, client: TlsContext): Promise<Rehearsal>
 }
@@ -66,22 +66,22 @@ export interface TlsMaterial {
   readonly cert?: string | Uint8Array | undefined
   /** The private key of `cert`. */
   readonly key?: string | Uint8Array | undefined
-  /** The CAs to trust. The accepting side asks for a certificate only if it has some. */
+  /** The CAs to trust. The accepting side asks for a client certificate only if this is set. */
   readonly ca?: string | Uint8Array | undefined
   /** Without `ca`: whether the dialling side trusts the CAs that Node knows, instead of none. */
   readonly trustsPublicCas?: boolean | undefined
   /**
-   * The protocols that the accepting side offers by ALPN, the preferred one first. A caller that
-   * names none of them is accepted without an agreement.
+   * The protocols that the accepting side offers by ALPN, the preferred one first. A client that
+   * names none of them is accepted with no protocol negotiated.
    */
   readonly protocols?: readonly string[] | undefined
 }
 
-/** Material that is ready for any number of connections of the network that has made it. */
+/** `TlsMaterial`, prepared for any number of connections. Only for the network that made it. */
 export interface TlsContext {
   /** When this side's certificate is valid; undefined without a certificate. */
   readonly certificate: OwnCertificate | undefined
-  /** That certificate and then its issuers, as far as `cert` and `ca` have them. */
+  /** This side's certificate and then its issuers, as far as `cert` and `ca` contain them. */
   readonly chain: readonly CertificateInfo[]
   /** The same chain as PEM, without the key. */
   readonly chainText: string
@@ -90,8 +90,8 @@ export interface TlsContext {
   /** Which parts of `cert` and `ca` are ignored, and why. Show them to the user. */
   readonly warnings?: readonly string[]
   /**
-   * Whether these CAs vouch for the `chainText` of another context, as a server and as a client.
-   * It predicts a handshake, and proves nothing.
+   * Whether this context's CAs vouch for another context's `chainText`, as a server and as a
+   * client. The answer predicts a handshake, but authenticates nothing.
    * @throws Error if the text cannot be read.
    */
   knowsCaOf(chainText: string): boolean
@@ -178,8 +178,8 @@ export interface PeerCertificate {
   /** Whether it is made out to this host name, IP address or URI. */
   hasName?(name: string): boolean
   /**
-   * Returns the certificate and its issuers up to a CA of this context, which may be a later one
-   * than that of the handshake. Undefined if its CAs do not vouch for it. Dates are not checked.
+   * Returns the certificate and its issuers up to a CA of `context`, which may be newer than the
+   * handshake's context. Undefined if none of its CAs vouches for it. Dates are not checked.
    */
   pathIn?(context: TlsContext): readonly CertificateInfo[] | undefined
 }

@@ -1,9 +1,9 @@
 /**
- * Sets thresholds and switches shortcuts. Answers never depend on either, only their cost does. A
- * simulation draws both from its seed, so that rare paths become common.
+ * Lets a simulation lower thresholds and switch off shortcuts, so that rare paths become common. It
+ * draws both from its seed. Neither may change an answer, only its cost.
  *
- * A limit of the product is read as a threshold whose `min` is its usual value. No seed lowers it,
- * because requests are refused at a limit. Only a test that names it does.
+ * A limit at which requests are refused is read as a threshold whose `min` is its usual value. So
+ * no seed lowers it; only a test that sets it by name does.
  *
  * Code asks once, when it is constructed. Names begin with the subsystem: 'paxos.busy-keys'.
  */

@@ -9,7 +9,7 @@ export interface MemoryLimit {
   readonly isDedicated: boolean
 }
 
-/** The limit in simulations, and of ports that know none. All budgets have their full size in it. */
+/** The limit in simulations, or if it is unknown. Large enough that no memory budget shrinks. */
 export const ORDINARY_MEMORY: MemoryLimit = Object.freeze({
   bytes: 64 * 2 ** 30,
   source: 'machine',
@@ -32,6 +32,6 @@ export interface Usage {
    * falls.
    */
   diskReads(): number
-  /** Whether its reads have to wait for a slow disk. */
+  /** Whether this process's reads have to wait for a slow disk. */
   readonly diskPace?: Pick<DiskPace, 'isSlow' | 'noteSlowRead'>
 }

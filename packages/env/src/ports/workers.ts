@@ -12,8 +12,8 @@ export interface Workers {
   start(entry: WorkerEntry): WorkerHandle
 
   /**
-   * Allocates memory that jobs can use without a copy: views of it in a job show the same bytes. It
-   * belongs to the job from `run` until the promise settles. It is initially zero.
+   * Allocates zeroed memory that is shared with jobs, without a copy. The memory belongs to a job
+   * from `run` until the job's promise settles.
    */
   allocate(bytes: number): Uint8Array
 }
@@ -24,7 +24,7 @@ export interface WorkerEntry {
   /** The path of the CommonJS module that exports `run` under `name`: its own `__filename`. */
   readonly module: string
   readonly name: string
-  /** The most MiB for new objects in its thread. By default V8 lets that grow to 48 MiB. */
+  /** Limits the thread's young heap generation, in MiB. By default V8 lets it grow to 48 MiB. */
   readonly youngHeapMib?: number
 }
 
@@ -50,7 +50,7 @@ export interface WorkerContext extends WorkerPorts {
    * Whether the caller no longer needs the result. A job should check this now and then, and throw.
    */
   readonly cancelled: boolean
-  /** Gets what the caller sends, in order. A job must set it before its first `await`. */
+  /** Receives the caller's messages, in order. A job must set it before its first `await`. */
   onMessage?: (message: unknown) => void
 }
 

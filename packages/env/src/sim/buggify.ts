@@ -1,16 +1,16 @@
 import { KeyedRandom, type Seed } from './keyed-random'
 
-/** The share of worlds in which a site is active. */
+/** The share of simulation runs in which a site (a call of `buggify` in the code) is active. */
 const SITE_SHARE = 0.25
-/** How often an active site fires. */
+/** The probability that an active site fires when it is reached. */
 const FIRE_SHARE = 0.25
 
 /**
- * The port `buggify` of all processes of a world: whether code should take its rare path here and
- * now. Whether a site is active is decided once for the whole world; each process then has its own
- * random stream for it.
+ * Implements `Ports.buggify` for all processes of a simulation: decides whether code takes its rare
+ * path here and now. Whether a site is active is decided once per simulation; each process then has
+ * its own random stream for that site.
  * @see Zhou et al., "FoundationDB: A Distributed Unbundled Transactional Key Value Store", SIGMOD
- *   2021.
+ * 2021.
  */
 export class Buggify {
   /** Nothing fires until this is set. */

@@ -26,15 +26,15 @@ export class DiskFaults {
   quotaBytes = Number.POSITIVE_INFINITY
   /** Multiplies all latencies, except those of synchronous calls, which have none. */
   slowFactor = 1
-  /** Each read of a thread takes this much longer. */
+  /** Each asynchronous read takes this much longer. */
   readDelayMs = 0
   private readonly planned: { call: number; fault: DiskFault; permanent: boolean }[] = []
 
   constructor(private readonly random: KeyedRandom) {}
 
   /**
-   * Makes the call with this number fail (`ioCalls` counts from 1), and with `permanent` all later
-   * ones too.
+   * Makes the disk's call number `call` fail (`ioCalls` counts from 1). With `permanent`, all later
+   * calls fail too.
    */
   failCall(call: number, fault: DiskFault, options: { permanent?: boolean } = {}): void {
     this.planned.push({ call, fault, permanent: options.permanent ?? false })

@@ -7,9 +7,7 @@ import { StandstillWatch } from './standstill'
 interface Waiter {
   isDone(): boolean
   readonly deadlineMs: number
-  /**
-   * Whether it waits only for time to pass, as `advance` does. Others wait for something to happen.
-   */
+  /** Whether it only waits for time to pass, as `advance` does, rather than for a condition. */
   readonly waitsForTime: boolean
   settle(): void
   fail(error: Error): void
@@ -55,8 +53,8 @@ function canDrainMicrotasks(): boolean {
 }
 
 /**
- * Runs the world while a test waits for it: takes the next event, runs it, drains all microtasks,
- * then checks whose wait is over. Otherwise the world stands still.
+ * Runs the simulated world while a test waits for it. Each step runs the next event, drains all
+ * microtasks, and then checks which waits are over. While no test waits, the world stands still.
  */
 export class Driver {
   readonly standstill = new StandstillWatch()
@@ -72,7 +70,7 @@ export class Driver {
     this.program = options.program
   }
 
-  /** Calls a function as a part of the world. A wait must follow, unless it throws. */
+  /** Calls `work` inside the simulated world. Unless it throws, the caller must then wait. */
   begin<Result>(work: () => Result): Result {
     if (this.program === undefined) return work()
     try {
@@ -159,8 +157,8 @@ export class Driver {
 
   /**
    * Runs one event, or ends one or more waits.
-   * @returns 'idle' when no test waits any more; 'paused' while the program waits for something
-   *   real.
+   * @returns 'idle' when no test waits any more; 'paused' while the program under test waits for
+   * real I/O or a real timer.
    */
   private step(): 'stepped' | 'idle' | 'paused' {
     if (this.settleDone()) return 'stepped'
@@ -207,7 +205,7 @@ export class Driver {
     return settled
   }
 
-  /** Without further events, only waits for time itself can still end. */
+  /** @param onlyTime Set if no event is left, so that only `advance` can still finish. */
   private earliestDeadline(onlyTime: boolean): number | undefined {
     let earliest: number | undefined
     for (const waiter of this.waiters) {

@@ -24,7 +24,7 @@ function guarded(): Guarded[] {
   ]
 }
 
-/** Replaces the global functions, unless this has been done. */
+/** Replaces the global functions, unless they are replaced already. */
 export function guardGlobals(): void {
   for (const { holder, property, name } of guarded()) {
     const before = holder[property]

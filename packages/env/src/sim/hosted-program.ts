@@ -9,21 +9,22 @@ import type { Scheduler } from './scheduler'
 const nextTurn = setImmediate
 const { nextTick } = process
 
-/** Virtual time gets at most this far ahead before a real wait is noticed. */
+/** Real waits are checked for at least once per this much virtual time. */
 const LOOK_EVERY_MS = 5
 
 /**
- * Lets a program that knows no ports run in a simulated world.
+ * Runs a user's program, which calls Node's timers and clocks instead of our ports, in a simulated
+ * world. The *scope* (`ProgramScope.current`) says when those calls get virtual time.
  *
- * - While the world runs an event, and the promise jobs that follow from it, Node's timers use
- *   virtual time, and its clocks show a `ProgramClock` (`program-globals.ts`).
+ * - While the world runs an event, and the promise jobs that follow from it, the scope is open:
+ *   Node's timers use virtual time, and its clocks show a `ProgramClock` (`program-globals.ts`).
  * - While the world stands still, pending timers go on in real time (`ProgramTimers`).
- * - While the program waits for something real, virtual time keeps to real time (`RealWaits`). The
- *   program then continues between two turns of the world, so the scope stays open until the
- *   next, unless real nodes or clients run in this process.
+ * - While the program waits for something real, such as a file, virtual time passes no faster than
+ *   real time (`RealWaits`). The program then resumes between two turns of the world, so the scope
+ *   stays open until the next turn, unless real nodes or clients run in this process.
  *
- * Neither adds an event or draws a random number unless the program starts a timer, so the
- * history of other tests stays the same.
+ * None of this adds an event or draws a random number unless the program starts a timer, so tests
+ * that start no timer keep the same history.
  */
 export class HostedProgram implements VirtualTime {
   readonly timers: ProgramTimers
@@ -32,7 +33,7 @@ export class HostedProgram implements VirtualTime {
   private isOpening = false
   private catchingUp: Promise<void> | undefined
   private lookedMs = 0
-  /** The scheduler's count of events when the last turn ended. */
+  /** The scheduler's count of scheduled events when the last turn ended. */
   private sequence = 0
 
   constructor(
@@ -43,9 +44,9 @@ export class HostedProgram implements VirtualTime {
   }
 
   /**
-   * The test begins to wait for the world. The promise jobs that follow belong to the program. The
-   * rest of the test's own statement does not: it may start a time limit for this very wait.
-   * @param isForEarlierWork Whether it waits for work that has begun outside the world.
+   * Call it when the test begins to wait for the world. The scope opens for the promise jobs that
+   * follow, but not for the rest of the test's statement, which may start a real time limit.
+   * @param isForEarlierWork Whether the test waits for work that was begun outside the world.
    */
   onWait(isForEarlierWork: boolean): void {
     const wasRunning = this.isRunning
@@ -66,7 +67,7 @@ export class HostedProgram implements VirtualTime {
     })
   }
 
-  /** Calls a function as a part of the program. */
+  /** Calls `work` with the scope open. */
   call<Result>(work: () => Result): Result {
     const outer = ProgramScope.current
     this.onWait(false)
@@ -79,7 +80,7 @@ export class HostedProgram implements VirtualTime {
     }
   }
 
-  /** The last wait is over. The test continues outside the world. */
+  /** Call it when the last wait is over. The test then continues outside the world. */
   onStop(): void {
     if (!this.isRunning) return
     this.isRunning = false
@@ -89,7 +90,7 @@ export class HostedProgram implements VirtualTime {
     this.restSoon()
   }
 
-  /** See `ProgramClock.catchUp`. Timers stand still meanwhile, so the seed still replays them. */
+  /** See `ProgramClock.catchUp`. Timers stand still meanwhile, so that runs stay reproducible. */
   catchUp(): Promise<void> | undefined {
     if (this.isRunning) return undefined
     this.catchingUp ??= this.clock.catchUp?.()?.then(() => {
@@ -99,32 +100,33 @@ export class HostedProgram implements VirtualTime {
     return this.catchingUp
   }
 
-  /** A turn of the real event loop begins. */
+  /** Call it when a turn of the real event loop begins. */
   onTurn(): void {
     this.waits.skip(this.scheduler.sequence !== this.sequence)
   }
 
-  /** The turn ends because `mayReach` has refused. */
+  /** Call it when a turn ends because `mayReach` has returned false. */
   onPause(): void {
     this.sequence = this.scheduler.sequence
     this.look()
     if (ProgramScope.hasRealPorts) ProgramScope.current = undefined
   }
 
-  /** The turn ends while the test still waits. */
+  /** Call it when a turn ends while the test still waits. */
   onTurnEnd(): void {
     this.sequence = this.scheduler.sequence
     if (this.isRunning) this.leaveAfterJobs()
   }
 
-  /** Call it before each step. Other worlds may have run since the last one. */
+  /** Opens the scope. Call it before each step, since another world may have run meanwhile. */
   enter(): void {
     if (this.isRunning) ProgramScope.current = this
   }
 
   /**
-   * Call it before the world goes on to this time.
-   * @returns false if it must pause for a moment. It has then gone as far as it may.
+   * Call it before virtual time advances to `timeMs`.
+   * @returns false if the world must pause for a real wait. Time has then advanced as far as it
+   * may.
    */
   mayReach(timeMs: number): boolean {
     const { scheduler } = this
@@ -135,7 +137,7 @@ export class HostedProgram implements VirtualTime {
     return false
   }
 
-  /** Lets the timers go on in real time, unless the next wait follows at once. */
+  /** Switches the program's timers to real time, unless the next wait follows immediately. */
   private restSoon(): void {
     nextTurn(() => this.timers.setReal(!this.isRunning && this.catchingUp === undefined))
   }

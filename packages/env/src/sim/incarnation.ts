@@ -32,17 +32,15 @@ export interface SimEvent {
   /** Virtual milliseconds, a multiple of 1/1024, so that sums are exact. */
   timeMs: number
   /**
-   * Decides the order of events at the same time. It is random, or the same number for events that
-   * must keep their order.
+   * Orders events that have the same time. It is random, except that events which must keep their
+   * order share one value.
    */
   readonly tie: number
   readonly sequence: number
   readonly kind: string
-  /** The process whose code `run` is; undefined for the world itself. */
+  /** The process that `run` belongs to; undefined for the simulator's own events. */
   readonly owner: Incarnation | undefined
-  /**
-   * The process that the trace names: the owner, or the one that an event of the world concerns.
-   */
+  /** The process that the trace names: the owner, or else the process that the event concerns. */
   readonly about: Incarnation | undefined
   /** A number for the trace, such as byte counts and hashes. */
   readonly detail: number
@@ -68,15 +66,15 @@ export interface ProcessorCost {
 }
 
 /**
- * The processor of one process. Without a cost, work takes no time.
+ * The processor of one simulated process. Without a `ProcessorCost`, work takes no time.
  *
- * With a cost, an event still runs at one instant, but keeps the processor busy afterwards. What it
- * sends leaves when the work so far is done. Events that come due meanwhile wait in their order.
+ * With a cost, an event still runs at one instant, but keeps the processor busy afterwards. Data
+ * that it sends leaves when the work so far is done. Events that come due meanwhile queue up.
  */
 export class SimProcessor {
-  /** The events that wait. While there are any, the scheduler has an event that runs the first. */
+  /** Events that wait for the processor. A wake-up event in the scheduler runs the first one. */
   readonly waiting: SimEvent[] = []
-  /** Whether the scheduler has that event. */
+  /** Whether the wake-up event is scheduled. */
   isArmed = false
   private cost: ProcessorCost | undefined
   private freeMs = 0
@@ -95,7 +93,7 @@ export class SimProcessor {
     return this.freeMs
   }
 
-  /** The time of all work so far. */
+  /** The total processor time used so far. */
   get usedMs(): number {
     this.chargeSteps()
     return this.busyMs

@@ -32,10 +32,7 @@ export function hashText(text: string, start = 0x811c9dc5): number {
   return mix32(hash)
 }
 
-/**
- * Hashes every byte of a short buffer. Of a long one it uses the length and some 256 bytes spread
- * over it.
- */
+/** Hashes every byte of a short buffer; of a long buffer, the length and about 256 samples. */
 export function hashBytes(bytes: Uint8Array): number {
   const stride = Math.max(1, Math.floor(bytes.length / 256))
   let hash = bytes.length ^ 0x811c9dc5

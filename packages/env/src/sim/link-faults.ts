@@ -13,8 +13,8 @@ export interface LinkOptions {
   /** Both ends get ECONNRESET. */
   resetProbability: number
   /**
-   * Chunks are split or joined differently than they were written. Not while chunks may be lost,
-   * repeated or reordered.
+   * Chunks are split or joined differently than they were written. This is off while chunks may be
+   * lost, repeated or reordered.
    */
   splitProbability: number
   /** One bit of the chunk is flipped. */
@@ -45,7 +45,7 @@ export const linkDefaults: Readonly<LinkOptions> = Object.freeze({
 /** One direction between two processes. */
 export class Link {
   cut = false
-  /** Added to every latency, as between datacenters. Changes of the options leave it alone. */
+  /** Added to every latency, as between datacenters. `configure` does not change it. */
   distanceMs = 0
   /** The bytes of data that were sent, without those of TCP's headers. */
   sentBytes = 0

@@ -4,7 +4,7 @@ import type { SimFileSystem } from './sim-file-system'
 import type { SimInode } from './sim-inode'
 
 /**
- * The files that one incarnation has open, and what Windows refuses because of them:
+ * Tracks the files that one life of a process has open, and simulates what Windows then refuses:
  *
  * - A rename cannot replace a file that is open.
  * - A deleted file keeps its name until it is closed. The name is listed, but cannot be opened,

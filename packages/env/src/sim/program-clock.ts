@@ -5,23 +5,23 @@ import type { Scheduler } from './scheduler'
 const startReal = setTimeout
 const realNowMs = performance.now.bind(performance)
 
-/** All runs of a world together wait at most this long for the real clock. */
+/** Limits the total real time that one simulation spends in `catchUp`. */
 const CATCH_UP_MS_MAX = 1_000
 
 /** The time that `Date` and `performance.now` show to the program under test. */
 export interface ProgramClock {
   wallMs(): number
   monotonicMs(): number
-  /** A timer fires that was due at this monotonic time. */
+  /** Called when a timer fires that was due at this monotonic time. */
   onTimer?(dueMs: number): void
-  /** Waits until the real clock has reached this one. @returns undefined if it does not wait. */
+  /** Waits until real time has caught up with this clock. Returns undefined if it does not wait. */
   catchUp?(): Promise<void> | undefined
 }
 
 /**
  * The real time, plus the waits that the program's timers have skipped. Tests compare dates from
- * inside and outside a run, so the clock stays as near to the real one as it can. But a program
- * that has slept for a minute must find that a minute has passed.
+ * inside and outside a simulated run, so this clock stays as close to the real one as it can. But a
+ * program that has slept for a minute must find that a minute has passed.
  */
 export class SkippingClock implements ProgramClock {
   private skippedMs = 0
@@ -58,7 +58,7 @@ export class SkippingClock implements ProgramClock {
   }
 }
 
-/** The time of the world, which the seed replays. */
+/** A program clock that shows the simulation's virtual time, which a seed reproduces. */
 export class WorldClock implements ProgramClock {
   /** `performance.now()` continues from its real value when the world began. */
   private readonly originMs = Math.ceil(realNowMs())

@@ -22,7 +22,7 @@ interface WaitOptions {
   readonly ref?: boolean
 }
 
-/** The functions are replaced from the first hold until the last one is released. */
+/** Counts holds. The globals are replaced from the first hold until the last is released. */
 class ReplacedGlobals {
   private holds = 0
   private restorers: (() => void)[] = []
@@ -38,12 +38,12 @@ class ReplacedGlobals {
   }
 }
 
-/** A process has one set of globals, so all of its worlds share this. */
+/** A process has one set of globals, so all simulated worlds share this instance. */
 export const replacedGlobals = new ReplacedGlobals()
 
 /**
- * Whether a test has put its own function in the place of Node's. That one then stays in charge.
- * The marks are those of the fake timers and spies of Jest, Vitest, Sinon and `node:test`.
+ * Whether a test has replaced Node's function with a fake, which we then leave in place. The marks
+ * are properties of the fake timers and spies of Jest, Vitest, Sinon and `node:test`.
  */
 function isFake(found: object & { name: string }, name: string): boolean {
   const marks = ['clock', 'mock', 'isMock', 'isSinonProxy']
@@ -174,7 +174,7 @@ function wait(
   })
 }
 
-/** Like Node's, it yields once for each interval that has passed, also to a slow reader. */
+/** Like Node's `setInterval` iterator: yields once per interval, even to a slow reader. */
 async function* repeat(time: VirtualTime, given: unknown, value: unknown, options?: WaitOptions) {
   const ms = delayOf(given)
   const { scheduler } = time.timers

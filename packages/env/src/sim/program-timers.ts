@@ -7,12 +7,12 @@ const startReal = setTimeout
 const stopReal = clearTimeout
 const realNowMs = performance.now.bind(performance)
 
-/** Node.js takes any longer delay for 1 ms. */
+/** Node.js treats any longer delay as 1 ms. */
 const DELAY_MS_MAX = 2 ** 31 - 1
-/** An immediate comes before any timeout. It is not 0, so that a loop of them lets time pass. */
+/** An immediate's delay: less than any timeout's, but not 0, so that a loop lets time pass. */
 export const IMMEDIATE_MS = 0.25
 
-/** Returns the delay that `setTimeout` makes of its argument. */
+/** Returns the delay that Node's `setTimeout` would use for this argument. */
 export function delayOf(given: unknown): number {
   const ms = Number(given)
   return ms >= 1 && ms <= DELAY_MS_MAX ? Math.trunc(ms) : 1
@@ -31,8 +31,8 @@ export class ProgramTimers {
   ) {}
 
   /**
-   * Lets real time count for the pending timers, or ends that. In a world that stands still they
-   * would never fire, and a test that waits for one outside `run` would hang.
+   * Switches the pending timers to real time, or back. Otherwise they would never fire while the
+   * world stands still, and a test that waits for a timer outside `run` would hang.
    */
   setReal(isReal: boolean): void {
     if (isReal === this.isReal) return
@@ -52,24 +52,24 @@ export class ProgramTimers {
   }
 }
 
-/** The timers that were converted to numbers, so that `clearTimeout` takes those. */
+/** Timers that were converted to numeric ids, which `clearTimeout` also accepts. */
 const byId = new Map<number, ProgramTimer>()
 
 /** A timer in virtual time, with the methods of Node's `Timeout`. */
 export class ProgramTimer {
-  /** The ids of Node's own timers are positive, and those of all worlds are negative. */
+  /** Our ids count down from -1, so they cannot collide with Node's positive ones. */
   private static lastId = 0
   private event: SimEvent | undefined
-  /** Set while the world stands still. The event keeps its place, in case the world goes on. */
+  /** The real timer, while the world stands still. `event` stays queued meanwhile. */
   private real: { readonly timer: NodeJS.Timeout; readonly sinceMs: number } | undefined
-  /** The real time that has counted for this wait so far. */
+  /** How much of the delay has already passed in real time. */
   private realMs = 0
   /** When it is due by the program's clock. */
   private dueMs = 0
   private id: number | undefined
   private isRef = true
   private isClosed = false
-  /** Node's own `clearImmediate` would otherwise miscount its immediates, and run no more. */
+  /** Without this, Node's own `clearImmediate` would miscount its immediates, and run no more. */
   readonly _destroyed = true
 
   constructor(
@@ -81,13 +81,13 @@ export class ProgramTimer {
     this.refresh()
   }
 
-  /** Returns the timer that an argument of `clearTimeout` names, if it is one of these. */
+  /** Returns the `ProgramTimer` that an argument of `clearTimeout` refers to, if any. */
   static of(given: unknown): ProgramTimer | undefined {
     if (given instanceof ProgramTimer) return given
     return typeof given === 'object' ? undefined : byId.get(Number(given))
   }
 
-  /** Node's own `clearTimeout`, as a copy from before the run, reads and then erases this. */
+  /** Lets Node's original `clearTimeout` cancel this timer: it reads and then clears this field. */
   get _onTimeout(): () => void {
     return this.run
   }
@@ -102,7 +102,7 @@ export class ProgramTimer {
     this.disarm()
     this.realMs = 0
     this.dueMs = timers.clock.monotonicMs() + delayMs
-    // One tie keeps timers that are due together in their order, and draws no random number.
+    // A fixed tie keeps timers that are due together in order, and draws no random number.
     this.event = timers.scheduler.after(delayMs, 'program', () => this.fire(), { tie: 0 })
     this.setReal(timers.add(this))
     return this

@@ -3,29 +3,30 @@ import { emitWarning } from '../node/process/process-warning'
 // Saved before it is replaced.
 const realNowMs = performance.now.bind(performance)
 
-/** A test waits at most this long for real things, so that one that never ends cannot stop it. */
+/** Pacing ends after this long, so that a real wait that never ends cannot stall a test. */
 const PACED_MS_MAX = 3_000
-/** How long the pacing goes on after the end of a resource that may be the test runner's. */
+/** How long pacing goes on after a resource has ended that may have been the test runner's. */
 const DOUBT_MS = 1_000
 /** Kinds of resources that end by themselves. A server or an open pipe does not. */
 const AWAITED = /^(Timeout|TCPSocketWrap|ProcessWrap|ConnectWrap)$|Req/
 
 /**
  * Notices that the program under test waits for something real: a file, a socket, a child process,
- * or a timer that was not replaced. Virtual time then passes no faster than real time. Otherwise
- * half a minute would pass during a pause of 200 ms, and leases would end.
+ * or a timer that was not replaced. Virtual time is then *paced*: it passes no faster than real
+ * time. Otherwise half a minute would pass during a pause of 200 ms, and leases would end.
  *
- * It counts Node's active resources. Those that appear during an event of the world are taken for
- * the program's, until the count is back where it was. Those that appear between two runs may be
- * the test's own, such as its time limit. They count only while it waits for work that began there.
+ * The class counts Node's active resources. Resources that appear during a simulated event count as
+ * the program's, and pacing lasts until the count is back where it was. Resources that appear
+ * between two runs of the simulation may be the test's own, such as its time limit. They count only
+ * while the test waits for work that also began between runs.
  *
  * Rejected: `async_hooks`, which would know each resource, but slows down every promise of a node.
  */
 export class RealWaits {
   private count = 0
-  /** How many of these are timers. */
+  /** How many of the `count` active resources are timers. */
   private timeouts = 0
-  /** The count without the program's resources; undefined while it has none. */
+  /** The count without the program's resources; undefined while the program has none. */
   private floor: number | undefined
   private untilMs = 0
   /** Virtual time minus real time, when the pacing began. */
@@ -34,7 +35,7 @@ export class RealWaits {
   /** Like `floor` and `untilMs`, for the resources that have appeared between two runs. */
   private earlier: { readonly floor: number; readonly untilMs: number } | undefined
   private isPacedByEarlier = false
-  /** The count is back, but the program has not shown that what has ended was its own. */
+  /** The count is back at `floor`, but the resource that ended may not have been the program's. */
   private isInDoubt = false
   /** Whether the program may be waiting for a timer. */
   private isForTimer = false
@@ -47,7 +48,7 @@ export class RealWaits {
     return this.floor !== undefined
   }
 
-  /** Call it when the program may have begun something. */
+  /** Starts pacing if new resources appeared. Call it when the program may have begun something. */
   look(nowMs: number): void {
     const { count: before, timeouts } = this
     this.recount()
@@ -63,8 +64,8 @@ export class RealWaits {
   }
 
   /**
-   * Call it when other code has run. Its resources do not count as the program's.
-   * @param hasProgramRun Whether the program is known to have gone on meanwhile.
+   * Call it when code outside the program has run. New resources do not count as the program's.
+   * @param hasProgramRun Whether the program is known to have continued meanwhile.
    */
   skip(hasProgramRun: boolean): void {
     const { count, timeouts } = this
@@ -78,8 +79,8 @@ export class RealWaits {
   }
 
   /**
-   * Call it when a wait for the world begins. The world does not catch up on the time before.
-   * @param isForEarlierWork Whether the resources from between two runs count.
+   * Call it when a test begins to wait. Virtual time does not make up for the real time before.
+   * @param isForEarlierWork Whether the resources that appeared between two runs count.
    */
   resume(nowMs: number, isForEarlierWork: boolean): void {
     const before = this.count
@@ -104,7 +105,7 @@ export class RealWaits {
     this.untilMs = earlier.untilMs
   }
 
-  /** Returns the virtual time that may be reached by now. */
+  /** Returns the latest virtual time that pacing allows now; Infinity without pacing. */
   allowedMs(): number {
     if (this.floor === undefined) return Number.POSITIVE_INFINITY
     const nowMs = realNowMs()

@@ -17,9 +17,9 @@ export interface TraceEvent {
  * Times are multiples of 2^-10 ms, about a microsecond, so that doubles add them without rounding.
  */
 const ticksPerMs = 1024
-/** Cancelled events are removed when there are more than this many, and they are half of all. */
+/** Cancelled events are purged when they exceed both this number and half of the queue. */
 const sweepMin = 1024
-/** The kind of the event with which a slow processor takes up its next work. */
+/** The kind of the wake-up event with which a busy processor takes up its next work. */
 const PROCESSOR_FREE = 'processor'
 
 export function toTick(timeMs: number): number {
@@ -32,7 +32,7 @@ export interface ScheduleOptions {
    * its end.
    */
   readonly owner?: Incarnation | undefined
-  /** The process that the trace names if the event belongs to the world itself. */
+  /** The process that the trace names if the event has no owner. */
   readonly about?: Incarnation | undefined
   readonly detail?: number | undefined
   /** Events with the same time and the same tie run in the order in which they were scheduled. */
@@ -61,7 +61,7 @@ export class Scheduler {
     this.ties = new KeyedRandom(seed, 'sched')
   }
 
-  /** A new tie, for a stream of events that must keep their order. */
+  /** Returns a random tie-breaker. Events that share it keep their order at equal times. */
   newTie(): number {
     return this.ties.u32()
   }
@@ -125,7 +125,7 @@ export class Scheduler {
     if (!owner.processor.isArmed) this.runWaiting(owner)
   }
 
-  /** Continues the current event of a slow process, before its other events that wait. */
+  /** Continues the current event of a busy process later, ahead of its other waiting events. */
   continueWith(owner: Incarnation, kind: string, run: () => void): void {
     const { nowMs: timeMs } = this
     const order = { timeMs, tie: 0, sequence: 0 }
@@ -138,14 +138,13 @@ export class Scheduler {
     const tie = this.newTie()
     for (const event of incarnation.parked) {
       if (event.run === undefined) continue
-      // The same object, because its owner may still cancel it. Only its position in the queue is
-      // new.
+      // Reuse the event object, because its owner may still cancel it.
       this.heap.push(Object.assign(event, { timeMs: this.nowMs, tie, sequence: this.sequence++ }))
     }
     incarnation.parked.length = 0
   }
 
-  /** Runs the first event that waits for a slow processor, if that is free. */
+  /** Runs the first event that waits for the owner's processor, if the processor is free. */
   private runWaiting(owner: Incarnation): void {
     const { processor } = owner
     const { waiting } = processor

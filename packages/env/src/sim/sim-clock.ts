@@ -1,7 +1,7 @@
 import type { Clock } from '../ports/clock'
 import type { Scheduler } from './scheduler'
 
-/** The clocks that count a machine's sleep: 'both' on macOS and Windows, 'wall' on Linux. */
+/** Which clocks advance while a machine sleeps: 'both' on macOS and Windows, 'wall' on Linux. */
 export type SleepClocks = 'both' | 'wall'
 
 /**

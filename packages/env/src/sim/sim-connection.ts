@@ -6,9 +6,7 @@ import { hashBytes } from './keyed-random'
 import type { Link } from './link-faults'
 import { type Packet, type PipeWorld, SimPipe } from './sim-pipe'
 
-/**
- * How many bytes may be on their way or not yet read: the send and receive buffers of both systems.
- */
+/** Limits the bytes in flight or unread. It stands for the socket buffers of both ends. */
 const windowBytes = 256 * 1024
 /** How long `end` waits for the peer to close, once everything has been sent. */
 const lingerMs = 5_000
@@ -16,13 +14,12 @@ const lingerMs = 5_000
 const readBytes = 64 * 1024
 const readsInTurnMax = 32
 
-/** The parts of the simulation that a connection uses. */
 export interface ConnectionWorld extends PipeWorld {
   /** Called when the connection is closed. */
   forget(connection: SimConnection): void
 }
 
-/** A buffer passed to `write`, and its hash if it has to wait. */
+/** A buffer passed to `write`. If it must wait, its hash detects changes by the caller. */
 interface Queued {
   readonly bytes: Buffer
   hash: number | undefined
@@ -51,7 +48,7 @@ export class SimConnection implements Connection {
   private readonly inbox: Packet[] = []
   private linger: SimEvent | undefined
   private failure: Error | undefined
-  /** All events of this end have the same tie, which keeps them in order. */
+  /** All events of this end share this tie-breaker, which keeps them in order. */
   private readonly tie: number
   /** The direction from this end to the peer. */
   private readonly pipe: SimPipe
@@ -71,7 +68,7 @@ export class SimConnection implements Connection {
     return this.pipe.link
   }
 
-  /** Used when another process now listens at the dialled address. */
+  /** The link changes if another process now listens at the dialled address. */
   set link(link: Link) {
     this.pipe.link = link
   }
@@ -95,7 +92,7 @@ export class SimConnection implements Connection {
     else this.scheduleFlush()
   }
 
-  /** Gives the events to TLS from now on. */
+  /** Lets the TLS layer take over this connection's events. */
   replaceHandlers(handlers: ConnectionHandlers): void {
     this.handlers = handlers
   }
@@ -187,10 +184,7 @@ export class SimConnection implements Connection {
     this.close(error)
   }
 
-  /**
-   * Delays everything that this end sends until `timeMs`, when its part of the handshake has
-   * arrived.
-   */
+  /** Nothing that this end sends arrives before `timeMs`, when its handshake reply arrives. */
   arriveAfter(timeMs: number): void {
     this.pipe.arriveAfter(timeMs)
   }
@@ -295,7 +289,7 @@ export class SimConnection implements Connection {
     return !this.readPaused || this.ending
   }
 
-  /** Delivers the packets in the inbox, one for each event. */
+  /** Schedules delivery of the inbox, one packet per event. */
   private scheduleFlush(): void {
     if (this.flushing || this.inbox.length === 0 || this.handlers === undefined) return
     if (this.state !== 'open' || !this.wantsData()) return
@@ -303,7 +297,7 @@ export class SimConnection implements Connection {
     this.callLater('net:flush', () => this.flush(1))
   }
 
-  /** @param reads The number of this read within the turn. */
+  /** @param reads How many reads this turn has made, including this one. */
   private flush(reads: number): void {
     this.flushing = false
     if (this.state !== 'open' || !this.wantsData()) return
@@ -318,7 +312,7 @@ export class SimConnection implements Connection {
   }
 
   /**
-   * Joins the first packets of the inbox: a slow process reads all that has gathered in one call.
+   * Joins the first packets of the inbox, since a slow process reads its backlog in one call.
    * @returns the size of that read.
    */
   private joinInbox(): number {
@@ -404,10 +398,7 @@ export class SimConnection implements Connection {
     this.callLater('net:close', () => this.handlers?.onClose(this.failure))
   }
 
-  /**
-   * Calls a handler of the owner a little later, since `ConnectionHandlers` must not be called at
-   * once.
-   */
+  /** Calls a handler in a later event: handlers must never run inside the owner's own call. */
   callLater(kind: string, run: () => void): void {
     this.world.scheduler.after(0.001, kind, run, { owner: this.owner, tie: this.tie })
   }

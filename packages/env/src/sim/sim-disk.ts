@@ -9,15 +9,12 @@ import type { Scheduler } from './scheduler'
 import type { SimFileSystem } from './sim-file-system'
 import type { SimInode } from './sim-inode'
 
-/**
- * Mean latencies in milliseconds, as of a page cache for reads and writes, and flash with a cache
- * for syncs.
- */
+/** Mean latencies in ms: a page cache for reads and writes, and cached flash for syncs. */
 const latencyMeanMs = { read: 0.02, write: 0.02, sync: 0.5, other: 0.05 } as const
 /** The probability that a call stalls. */
 const stallProbability = 0.001
 const stallMaxMs = 50
-/** A node's threads, which limit how many reads run at a time. */
+/** The size of a node's thread pool, which limits how many reads run at a time. */
 const THREADS = 64
 
 interface Operation<T> {
@@ -38,7 +35,7 @@ interface Operation<T> {
 /** Decides what remains of an operation when the process dies: nothing, all or a part of it. */
 type Abandon = (random: KeyedRandom) => void
 
-/** The disk as one incarnation sees it. It adds latency and faults to its file system. */
+/** The disk as one life of a process sees it. It adds latency and faults to the file system. */
 export class SimDisk implements Disk {
   private readonly underway = new Set<Abandon>()
   private readonly locks = new Set<string>()
@@ -167,7 +164,8 @@ export class SimDisk implements Disk {
       subject: path,
       apply: () => {
         if (this.locks.has(path)) throw lockedError(path, this.incarnation.name)
-        // Only one process uses a file system, so an existing lock file belongs to a dead one.
+        // Only one process uses this file system, so an existing lock file is from a dead
+        // incarnation.
         const inode = this.files.has(path)
           ? this.files.find(path, 'lock')
           : this.files.create(path, 'lock')
@@ -202,7 +200,7 @@ export class SimDisk implements Disk {
       this.underway.add(abandon)
       const finish = () => {
         this.underway.delete(abandon)
-        // The times only matter for a small pool.
+        // No times are passed: `ThreadShare` needs them only to raise the limit of a small pool.
         if (kind === 'read') this.threads.leave(1, 0, 0)
         try {
           if (fault === undefined) return resolve(operation.apply())
@@ -221,8 +219,8 @@ export class SimDisk implements Disk {
   }
 
   /**
-   * Like `perform`, but within the current event. After the incarnation's end it throws, because it
-   * cannot wait for ever.
+   * Like `perform`, but within the current event. After the incarnation's end it throws, because a
+   * synchronous call cannot hang.
    */
   performSync<T>({ kind, subject, apply, breakOff }: Operation<T>): T {
     if (!this.incarnation.alive) throw faultError('EIO', kind, subject)

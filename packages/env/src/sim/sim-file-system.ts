@@ -152,7 +152,6 @@ export class SimFileSystem {
     this.directory(path, 'fsync').sync(upToSequence)
   }
 
-  /** @throws ENOENT before a sync begins. */
   directory(path: string, syscall: string): Directory {
     const directory = this.directories.get(normalise(path))
     if (directory !== undefined) return directory

@@ -13,8 +13,8 @@ export interface SimHttpContext {
   /** The world's wall clock. */
   wallMs(): number
   /**
-   * Waits in the world's time, which goes on when the sender is paused or killed. Bytes flow
-   * between two waits, so one long wait is a stall, and many short ones are a slow link.
+   * Waits in virtual time, which goes on when the sender is paused or killed. The end of each wait
+   * counts as progress, so one long wait simulates a stall, and many short ones a slow link.
    */
   sleep(ms: number): Promise<void>
 }
@@ -26,9 +26,9 @@ export type SimHttpHandler = (
 ) => HttpClientResponse | Promise<HttpClientResponse>
 
 /**
- * The HTTP servers outside the cluster. They belong to no process, and cut links do not affect
- * them: a handler brings its own faults. A request that was sent takes effect even if its sender
- * dies or gives up.
+ * The simulated HTTP servers outside the cluster. They belong to no process, and cut links do not
+ * affect them: a handler must inject its own faults. A request that was sent takes effect even if
+ * its sender dies or gives up.
  */
 export class SimHttp {
   private readonly handlers = new Map<string, SimHttpHandler>()
@@ -48,7 +48,7 @@ export class SimHttp {
     return () => void this.handlers.delete(key)
   }
 
-  /** The port of a process. Responses arrive through its timers, so they end with it. */
+  /** Returns a process's HTTP client. Responses use its timers, so none arrives after its death. */
   clientOf(from: string, timers: Timers, isAlive: () => boolean): HttpClient {
     return {
       request: (request) =>

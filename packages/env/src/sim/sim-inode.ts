@@ -91,7 +91,7 @@ export class SimInode {
   }
 
   /**
-   * @param upTo The end of the written bytes. Only zeros follow.
+   * @param upTo The end of the written bytes. Only preallocated zeros follow.
    * @returns what this sync covers.
    */
   beginSync(upTo: number): SyncedPart {

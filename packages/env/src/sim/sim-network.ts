@@ -35,8 +35,8 @@ export class SimNetworkFabric implements ConnectionWorld {
   private readonly lastOwners = new Map<string, Incarnation>()
   private readonly connections = new Set<SimConnection>()
   /**
-   * Connections with packets that wait at a cut. Their ends may be closed, because a system still
-   * sends data after a close.
+   * Pipes whose packets wait at a cut link. Their connections may already be closed, because a
+   * system still sends queued data after a close.
    */
   private readonly holding = new Set<SimPipe>()
   private readonly nextPorts = new Map<string, number>()
@@ -45,7 +45,7 @@ export class SimNetworkFabric implements ConnectionWorld {
     readonly scheduler: Scheduler,
     seed: Seed,
     options: Partial<LinkOptions>,
-    /** The process that runs on a host, for addresses at which none has listened yet. */
+    /** Returns the process that runs on a host, for addresses at which none has listened yet. */
     private readonly hostOwner: (host: string) => Incarnation | undefined,
   ) {
     this.links = new LinkTable(seed, options)
@@ -63,7 +63,7 @@ export class SimNetworkFabric implements ConnectionWorld {
     this.holding.add(pipe)
   }
 
-  /** Sends waiting packets on. Called after a repair, and when a machine has power again. */
+  /** Resends held packets. Called when links are mended, and when a machine has power again. */
   releaseHeld(): void {
     const holding = [...this.holding]
     this.holding.clear()

@@ -7,17 +7,16 @@ export type Packet =
   | { readonly type: 'fin' }
   | { readonly type: 'reset' }
 
-/** The parts of the simulation that one direction of a connection uses. */
 export interface PipeWorld {
   readonly scheduler: Scheduler
   isCut(link: Link): boolean
-  /** Called when packets are held up. The world calls `release` after a repair. */
+  /** Called when packets are held up. The network calls `release` once the link is mended. */
   hold(pipe: SimPipe): void
 }
 
 /**
- * One direction of a connection. Packets arrive in order, as with TCP, unless a fault changes this.
- * A packet that reaches a cut, or a machine without power, waits and is sent again on release.
+ * One direction of a connection. Packets arrive in order, as with TCP, unless a fault is injected.
+ * A packet that meets a cut link or a machine without power is held, and resent by `release`.
  */
 export class SimPipe {
   /** Packets that must arrive in order. Each arrival takes the oldest. */
@@ -47,17 +46,17 @@ export class SimPipe {
     this.schedule(arrivalMs, `net:${packet.type}`, run, detail)
   }
 
-  /** Delays everything that is sent from now on until `timeMs`. */
+  /** Nothing that is sent from now on arrives before `timeMs`. */
   arriveAfter(timeMs: number): void {
     this.lastArrivalMs = Math.max(this.lastArrivalMs, timeMs)
   }
 
-  /** Keeps everything that is sent from now on at the sender until `timeMs`. */
+  /** Nothing that is sent from now on leaves the sender before `timeMs`. */
   leaveAfter(timeMs: number): void {
     this.lineFreeMs = Math.max(this.lineFreeMs, timeMs)
   }
 
-  /** The link is repaired, or the machine has power again. */
+  /** Resends the held packets, once the link is mended or the machine has power again. */
   release(): void {
     const { missedArrivals } = this
     this.missedArrivals = 0

@@ -16,10 +16,10 @@ import { SimTimers } from './sim-timers'
 import { SimTls } from './sim-tls'
 import type { SimTuning } from './sim-tuning'
 
-/** Programs in the simulated world are a year old when it begins. */
+/** `Clock.earliestMs` lies this far before the start of the simulation. */
 const YEAR_MS = 365 * 24 * 3_600_000
 
-/** Only the time of a slow processor is measured. */
+/** Reports only processor time, which stays 0 unless `setProcessor` has set a cost. */
 function usageOf(processor: SimProcessor): Usage {
   return {
     archBits: 64,
@@ -66,7 +66,7 @@ export class SimProcess {
   private clock!: SimClock
   private simDisk!: SimDisk
   private skewMs: number
-  /** Either of these keeps the incarnation paused. */
+  /** The process is paused while either is set: `isStopped` by `pause`, `isAsleep` by `suspend`. */
   private isStopped = false
   private isAsleep = false
   private cost: ProcessorCost | undefined
@@ -106,7 +106,7 @@ export class SimProcess {
     return this.incarnation.parked.length
   }
 
-  /** The current incarnation. Only for the world itself. */
+  /** The current incarnation. Only for the simulator's own use. */
   get life(): Incarnation {
     return this.incarnation
   }
@@ -156,7 +156,7 @@ export class SimProcess {
     this.continueIfFree()
   }
 
-  /** Puts the machine to sleep: its process is paused until `wake`, whatever `resume` says. */
+  /** Puts the machine to sleep. Its process is paused until `wake`; `resume` does not end that. */
   suspend(clocks: SleepClocks): void {
     if (!this.incarnation.alive) return
     this.isAsleep = true
@@ -195,7 +195,7 @@ export class SimProcess {
   }
 
   /**
-   * Lets the program of the current incarnation report its work, which a slow processor charges.
+   * Lets the current incarnation report steps of work, each of which costs `ProcessorCost.stepMs`.
    * @param read Returns the number of steps so far. It never falls.
    */
   countSteps(read: () => number): void {

@@ -9,7 +9,7 @@ import {
   type TlsFault,
 } from './sim-tls'
 
-/** The one handshake message of each side: 0x16, 3, 1, a length of two bytes, and this as JSON. */
+/** Each side's only handshake message: 0x16, 3, 1, a 2-byte length, and this record as JSON. */
 interface Greeting {
   readonly nonce: string
   readonly certificate?: SimCertificate | undefined
@@ -24,7 +24,7 @@ interface Side {
   readonly dial?: { readonly name: string | undefined; readonly fault: TlsFault | undefined }
 }
 
-/** Simulated TLS on a simulated connection: one more round trip, and then the bytes as they are. */
+/** Simulated TLS on a simulated connection: one more round trip, and then unencrypted bytes. */
 export class SimTlsConnection implements Connection {
   channel: Channel | undefined
   private inner!: SimConnection
@@ -150,7 +150,7 @@ export class SimTlsConnection implements Connection {
   private greet(): void {
     const { context, dial } = this.side
     const greeting: Greeting = { nonce: this.nonce, certificate: context.certificate }
-    // A real first message contains a line feed, too. So a server of lines answers it.
+    // A real ClientHello contains a line feed too, which makes a line-based server answer.
     const body = Buffer.from(`${JSON.stringify(greeting)}\n`)
     const head = Buffer.of(TLS_FIRST_BYTE, 3, 1, body.length >>> 8, body.length & 0xff)
     const sentBytes = dial?.fault === 'half-handshake' ? body.length >>> 1 : body.length

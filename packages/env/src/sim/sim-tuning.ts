@@ -2,9 +2,10 @@ import type { Tuning } from '../ports/tuning'
 import { KeyedRandom, type Seed } from './keyed-random'
 
 /**
- * 'drawn': the seed decides. `drawnAtLeast`: the same, with higher minimums for some thresholds,
- * and with given values for those in `except`. Otherwise the values of some thresholds, and `false`
- * for the shortcuts that are off.
+ * How a simulation sets thresholds and shortcuts:
+ * - 'drawn': the seed decides.
+ * - `drawnAtLeast`: the same, but with higher minimums for some, and fixed values in `except`.
+ * - Otherwise: values for some thresholds, and `false` for the shortcuts that are off.
  */
 export type TuningChoice =
   | 'drawn'
@@ -13,14 +14,14 @@ export type TuningChoice =
 type Thresholds = Readonly<Record<string, number>>
 type GivenTuning = Readonly<Record<string, number | false>>
 
-/** The share of worlds in which a threshold is lowered, and of those, set to its minimum. */
+/** The chance that a threshold is lowered, and that a lowered one is set to its minimum. */
 const LOWERED_SHARE = 0.5
 const MINIMUM_SHARE = 0.4
-/** The share of worlds in which a shortcut is off everywhere, and in which processes differ. */
+/** The chance that a shortcut is off in all processes, and that each process draws for itself. */
 const OFF_SHARE = 0.25
 const MIXED_SHARE = 0.15
 
-/** The port `tuning` of all processes of a world. A draw depends only on seed and name. */
+/** Implements `Ports.tuning` for all processes. A draw depends only on the seed and the name. */
 export class SimTuning {
   /** The thresholds that were changed and the shortcuts that were off somewhere, by name. */
   readonly changed = new Map<string, number | false>()

@@ -1,10 +1,10 @@
 /**
  * A simulated world in one thread: processes with their own clocks and disks, a network between
  * them, one virtual time, and one seed for all random numbers. The same seed and the same code
- * produce the same history, event by event; `traceHash` is a hash of it.
+ * produce the same history, event by event; `traceHash` is a hash of that history.
  *
  * - `Scheduler` has the queue of future events, and `Driver` runs them.
- * - `HostedProgram` gives virtual time to code that knows no ports.
+ * - `HostedProgram` gives virtual time to code that uses Node's timers instead of our ports.
  * - `SimProcess` is a process, with its `SimClock`, `SimTimers`, `SimNetwork`, and `SimDisk` over a
  *   `SimFileSystem`.
  * - `SimNetworkFabric` connects the processes by links with faults.
@@ -37,15 +37,13 @@ export interface SimulationOptions {
    */
   readonly guard?: boolean
   /**
-   * Makes Node's own timers use virtual time while the world runs, for code that knows no ports.
-   * `Date` and `performance.now` skip the same waits. It has no effect with `guard`. Default false.
+   * Makes Node's own timers use virtual time while the world runs, for code without ports. `Date`
+   * and `performance.now` jump ahead by the skipped waits. Ignored with `guard`. Default false.
    */
   readonly virtualTimers?: boolean
   /** With `virtualTimers`: `Date` and `performance.now` show the world's time. Default false. */
   readonly virtualDate?: boolean
-  /**
-   * 'immediate' uses only documented functions of Node.js, at about half the speed. Default 'auto'.
-   */
+  /** 'immediate' drains microtasks by documented calls only, at half the speed. Default 'auto'. */
   readonly drain?: 'auto' | 'immediate'
   /** The thresholds and shortcuts of all processes. Default: as in production. */
   readonly tuning?: TuningChoice | undefined
@@ -188,7 +186,7 @@ export class Simulation {
     return promise
   }
 
-  /** Runs the world until `predicate` returns true. It is called after each event. */
+  /** Runs the world until `predicate`, which is called after each event, returns true. */
   runUntil(predicate: () => boolean, limitMs = runLimitMs): Promise<void> {
     return this.driver.until(predicate, limitMs, 'runUntil')
   }
@@ -218,8 +216,8 @@ export class Simulation {
   }
 
   /**
-   * Ends all cuts and partitions, or only the cuts between two processes, or with 'one-way' only
-   * the one from `a` to `b`.
+   * Without arguments, ends all cuts and partitions. Otherwise ends the cuts between `a` and `b`,
+   * or with 'one-way' only the cut from `a` to `b`.
    */
   heal(a?: ProcessName, b?: ProcessName, direction: 'both' | 'one-way' = 'both'): void {
     if (a !== undefined && b !== undefined) {

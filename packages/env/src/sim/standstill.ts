@@ -7,15 +7,14 @@ const stopTimer = clearTimeout
 const nextTurn = setImmediate
 
 /**
- * Worlds that have just stopped. A process with nothing else to do would end before their timers
- * fire.
+ * The watches of stopped worlds. They are notified on 'beforeExit', because an idle process would
+ * exit before their timers fire.
  */
 const resting = new Set<StandstillWatch>()
 
 const notifyAll = (): void => {
   for (const watch of [...resting]) watch.notify()
-  // A listener may continue its work and wait again, so the process checks once more before it
-  // ends.
+  // A listener may resume work and wait again, so keep the process alive for another check.
   nextTurn(() => {})
 }
 
@@ -42,7 +41,7 @@ export class StandstillWatch {
     resting.add(this)
   }
 
-  /** The world is running again. */
+  /** Call this when the world runs again. */
   end(): void {
     if (this.timer === undefined) return
     stopTimer(this.timer)

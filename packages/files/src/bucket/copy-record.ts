@@ -4,15 +4,16 @@ import { CHUNK_BYTES_MAX, chunksOf, HASH_BYTES } from '../layout'
 import { damaged, type FileRecord, fieldsOf, VERSION } from '../records'
 
 /**
- * The record of a copy: the content of one file in a bucket. Pure.
+ * The record of a "copy": the content of one file, stored as objects in an S3 bucket. Pure.
  *
- * It has a key of its own, for two reasons. Released SDKs drop the fields that they do not know
- * when they rewrite a file's record. And a coordinator that misses a chunk knows only its upload.
+ * It is separate from the file's record for two reasons. Older SDKs drop unknown fields when they
+ * rewrite a file's record. And a coordinator that finds a chunk missing knows only the chunk's
+ * upload id, so the record must be keyed by that id.
  *
  * @see docs/internals/formats/files.md
  */
 
-/** An object has this many chunks, which are 16 MiB by default. */
+/** The number of chunks in one bucket object: 16 MiB at the default chunk size. */
 export const OBJECT_CHUNKS = 32
 
 const PHASES = Object.freeze(['copying', 'stored', 'returning', 'retired', 'deleting'] as const)
@@ -29,20 +30,20 @@ export type CopyPhase = (typeof PHASES)[number]
 export interface CopyRecord {
   /** s3://BUCKET/PREFIX. */
   readonly address: string
-  /** The cluster that wrote the objects. No other one deletes them. */
+  /** The cluster that wrote the objects. No other cluster deletes them. */
   readonly clusterId: string
   readonly upload: Buffer
   /** Random, so that a late request to the bucket cannot hit a later copy of the same upload. */
   readonly id: Buffer
-  /** These four repeat the file's record. */
+  /** This field and the next three are copied from the file. */
   readonly sha256: Buffer
   readonly size: number
   readonly chunkBytes: number
   readonly storedAtMs: number
   readonly phase: CopyPhase
-  /** The first chunk that the phase has not dealt with. */
+  /** The next chunk that the current phase must process. */
   readonly next: number
-  /** Milliseconds since 1970; 0 until it is retired. */
+  /** Milliseconds since 1970; 0 until the copy is retired. */
   readonly retiredAtMs: number
 }
 
@@ -61,7 +62,7 @@ export function decodeCopy(bytes: Buffer): CopyRecord {
   ) as readonly [string, string, Buffer, Buffer, Buffer, ...Six<number>]
   const [phaseNumber, next, retiredAtMs] = state
   const phase = PHASES[phaseNumber]
-  // A restore writes this record, and it decides which objects a node asks for.
+  // Validate strictly: the record may come from a backup, and decides which objects are read.
   const isIntact =
     address.startsWith('s3://') &&
     /^[\w-]{1,64}$/.test(clusterId) &&

@@ -5,14 +5,14 @@ import { decodeUpload, encodeFile, type FileRecord } from '../records'
 import { type CopyRecord, decodeCopy, encodeCopy } from './copy-record'
 
 /**
- * Restores a file whose backup has left its content in the bucket. Its lists of hashes must have
- * been written. All records change in one transaction, because the mover retires a copy that has no
- * file. If this cluster has retired the copy, its objects are no longer deleted. If the file's
- * deletion was cut off, no sweep completes it.
+ * Restores a file whose content was left in the bucket by its backup. The caller must have written
+ * the file's hash lists. All records change in one transaction, because the nodes retire a copy
+ * that has no file. The transaction also cancels any pending deletion: of the objects, if the copy
+ * was retired, and of the chunks, if the file's deletion was cut off.
  *
  * @param clusterId The cluster of `store`.
  * @returns 'exists' if the cluster has the file; 'gone' if it has deleted the objects, or uses the
- *   upload's id for another file.
+ * upload's id for another file.
  * @throws CassioError as `FileStore.change`.
  */
 export function linkFile(

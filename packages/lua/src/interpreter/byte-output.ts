@@ -2,11 +2,11 @@ import { LuaError } from './lua-machine'
 
 const INITIAL_BYTES = 1024
 /**
- * The limit for a script's memory and for every text that it produces. Without it, a small table
- * could produce a huge text by containing the same string many times.
+ * Limits a script's memory, and the size of every string that it produces. Without the second
+ * limit, a small table that contains the same string many times could be encoded as a huge string.
  */
 export const SCRIPT_BYTES_MAX = 64 * 1024 * 1024
-/** A larger buffer is not reused for the next text. */
+/** `begin` drops a buffer that has grown beyond this size, instead of reusing it. */
 const KEPT_BYTES_MAX = 256 * 1024
 
 /** A growing buffer. The result of `take` is valid until the next `begin`. */
@@ -24,11 +24,7 @@ export class ByteOutput {
     return this.bytes.subarray(0, this.length)
   }
 
-  /**
-   * Reserves `count` bytes, which count as written.
-   * @returns their offset.
-   * @throws LuaError
-   */
+  /** Reserves `count` bytes for the caller to fill, and returns their offset. @throws LuaError */
   grow(count: number): number {
     const start = this.length
     this.length += count

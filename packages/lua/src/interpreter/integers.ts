@@ -1,10 +1,7 @@
 const LIMIT = 2 ** 63
 const INTEGER_MIN = -(2n ** 63n)
 
-/**
- * Converts a number to a signed integer of 64 bits, as C does on x86: NaN and numbers out of range
- * become the lowest integer.
- */
+/** Converts to int64 as C does on x86: NaN and numbers out of range become -2^63. */
 export function signed64(number: number): bigint {
   const isWithin = number >= -LIMIT && number < LIMIT
   return isWithin ? BigInt(Math.trunc(number)) : INTEGER_MIN

@@ -30,13 +30,13 @@ const NODE_BYTES = 32
 const NODE_KEY_AT = 16
 const NODE_NEXT_AT = 28
 
-/** Longer strings are copied by one call of the engine, which is then faster than a loop. */
+/** Longer strings are copied with `Buffer.copy`, which is then faster than a loop. */
 const COPIED_SINGLY_MAX = 32
 
 /**
- * Reads Lua values directly from the interpreter's memory. Because this does not call the
- * interpreter, it cannot fail, run a metamethod or trigger garbage collection. Values are
- * identified by address, which is valid until Lua is called again.
+ * Reads Lua values directly from the interpreter's memory. It never calls the interpreter, so it
+ * cannot fail, run a metamethod or trigger garbage collection. A parameter `at` is the address of a
+ * value, and is valid until Lua is called again.
  */
 export class LuaHeap {
   private words = new Uint32Array(0)
@@ -92,9 +92,9 @@ export class LuaHeap {
   }
 
   /**
-   * Finds the value of a field.
-   * @param name The address of a string.
-   * @returns its address, or 0 if there is no such field.
+   * Looks up a string key in the table at `at`.
+   * @param name The address of the key, a Lua string.
+   * @returns the value's address, or 0 if there is no such field.
    */
   field(at: number, name: number): number {
     const table = this.word(at)
@@ -110,10 +110,7 @@ export class LuaHeap {
     return 0
   }
 
-  /**
-   * Finds the value for an integer key from 1 on.
-   * @returns its address, or 0 if there is none.
-   */
+  /** Returns the address of the value for the integer key `index` (from 1), or 0 if absent. */
   item(at: number, index: number): number {
     const table = this.word(at)
     if (index <= this.word(table + TABLE_ARRAY_LENGTH_AT)) {
@@ -130,8 +127,8 @@ export class LuaHeap {
   }
 
   /**
-   * The number of slots of a table. Those of its array part come first, then those of its hash
-   * part, as in Lua's `next`. Both may contain empty slots.
+   * Returns the number of a table's slots, empty slots included. Slots are numbered in the order of
+   * Lua's `next`: first the array part, then the hash part.
    */
   slotCount(at: number): number {
     const table = this.word(at)
@@ -149,10 +146,7 @@ export class LuaHeap {
       : this.word(table + TABLE_NODES_AT) + (slot - listed) * NODE_BYTES
   }
 
-  /**
-   * Returns the address of the key in a slot. In the array part there are no keys, and the result
-   * is 0: the key is then `slot + 1`.
-   */
+  /** Returns the address of a slot's key, or 0 in the array part, where the key is `slot + 1`. */
   keyAt(at: number, slot: number): number {
     const isListed = slot < this.word(this.word(at) + TABLE_ARRAY_LENGTH_AT)
     return isListed ? 0 : this.valueAt(at, slot) + NODE_KEY_AT
@@ -170,7 +164,7 @@ export class LuaHeap {
     return !this.hasFields(at) && this.word(this.word(at) + TABLE_ARRAY_LENGTH_AT) === 0
   }
 
-  /** Creates the views again: when the memory grows, the old ones become empty. */
+  /** Recreates the typed arrays, which become empty when the WebAssembly memory grows. */
   private look(): void {
     const { buffer } = this.memory
     this.words = new Uint32Array(buffer)

@@ -10,10 +10,7 @@ import {
 
 const REGISTRY = -10_000
 const GLOBALS = -10_002
-/**
- * The pseudo-index of a function's second upvalue. The first two upvalues are the function's number
- * and tag.
- */
+/** The pseudo-index of upvalue 2. Upvalue 1 is a host function's number, and 2 is its tag. */
 const SECOND_UPVALUE = GLOBALS - 2
 const COUNT_HOOK = 8
 const MULTIPLE = -1
@@ -22,48 +19,42 @@ const BYTECODE_SIGNATURE = 27
 const REASON_CHARS_MAX = 1_000
 /** Lua calls the hook, which checks the limits, after this many instructions. */
 const HOOK_EVERY = 1_000
-/** Shorter texts are passed to Lua through a buffer of this size, which is allocated once. */
+/** Strings up to this size are passed to Lua through a scratch buffer that is allocated once. */
 const SCRATCH_BYTES = 16 * 1024
-/** Up to this length, a loop copies a text faster than a call of the engine. */
+/** Up to this length, a loop copies a string faster than `Buffer.set` does. */
 const SHORT_CHARS = 32
 /**
  * Offsets in the struct of a Lua state: the top of its stack, and the base of the running function.
  */
 const TOP_AT = 8
 const BASE_AT = 12
-/**
- * Offsets: the running call in a state, the function in a call, and the first upvalue in a
- * function.
- */
+/** Offsets of `lua_State.ci`, of `CallInfo.func`, and of the first upvalue in a `CClosure`. */
 const CALL_AT = 20
 const FUNCTION_AT = 4
 const UPVALUES_AT = 24
 
 export interface LuaLimits {
   readonly memoryBytesMax: number
-  /** Instructions of the interpreter, not of the processor. */
+  /** Counts instructions of the Lua interpreter, not of the processor. */
   readonly instructionsMax: number
-  /** Limits the time as well, because single instructions, such as joining texts, may take long. */
+  /** Time is limited too, because one instruction, such as a concatenation, may take long. */
   readonly msMax: number
 }
 
 /** Ends a script that has exceeded a limit. The script cannot catch it. */
 export class ScriptStopped extends Error {}
 
-/**
- * Becomes a Lua error with a text. The text begins with the line of the script that called the
- * function.
- */
+/** Becomes a Lua error string, prefixed with the script line that called the host function. */
 export class LuaError extends Error {}
 
 /** Becomes a Lua error with a table whose field `err` contains the text, as in Redis. */
 export class LuaErrorReply extends Error {}
 
 /**
- * A function that Lua can call. Its arguments are on the stack.
+ * A JavaScript function that Lua can call. Its arguments are on the Lua stack.
  *
- * @param tag The number with which the function was created.
- * @returns how many results it has put on top of the stack.
+ * @param tag The number that was given to `pushFunction`.
+ * @returns how many results the function has pushed.
  * @throws errors that Lua then raises.
  */
 export type HostFunction = (lua: LuaMachine, tag: number) => number
@@ -74,7 +65,7 @@ export type Library = Readonly<Record<string, HostFunction>>
 export class LuaMachine {
   readonly api: LuaApi
   readonly heap: LuaHeap
-  /** The state of the running coroutine. */
+  /** The address of the running coroutine's `lua_State`. */
   state: number
   private instructions = 0
   private beganMs = 0
@@ -83,7 +74,7 @@ export class LuaMachine {
   private readonly exports: Exports
   private readonly serveAt: number
   private readonly scratch: number
-  /** An error from a function that scripts must not see. It ends the running script. */
+  /** An error that a host function threw and that scripts must not see. It ends the script. */
   private fault: unknown
 
   constructor(
@@ -116,7 +107,7 @@ export class LuaMachine {
   }
 
   /**
-   * Counts work that a function does for a script.
+   * Charges a host function's work to the script.
    * @throws ScriptStopped if the script has exceeded a limit.
    */
   spend(instructions: number): void {
@@ -147,14 +138,14 @@ export class LuaMachine {
     return index > this.top ? LuaType.none : this.heap.type(this.at(index))
   }
 
-  /** Returns a number, or a text converted to a number; 0 for anything else. */
+  /** Returns a stack value as a number. Strings are converted, and anything else yields 0. */
   number(index: number): number {
     const at = this.at(index)
     if (this.heap.type(at) === LuaType.number) return this.heap.number(at)
     return this.api.lua_tonumber(this.state, index)
   }
 
-  /** Returns a copy of a text's bytes. Numbers are converted to text. */
+  /** Returns a copy of a string's bytes. Numbers are converted to strings. */
   bytes(index: number): Buffer {
     const at = this.at(index)
     const type = this.heap.type(at)
@@ -164,7 +155,7 @@ export class LuaMachine {
     return this.heap.string(this.at(index))
   }
 
-  /** Whether the value is a number, or a text that can be converted to one. */
+  /** Whether the value is a number, or a string that can be converted to a number. */
   isNumber(index: number): boolean {
     return this.api.lua_isnumber(this.state, index) !== 0
   }
@@ -188,10 +179,7 @@ export class LuaMachine {
     return Number.isNaN(number) || Math.abs(number) >= 2 ** 63 ? -(2 ** 63) : number
   }
 
-  /**
-   * Ensures that an argument is a text. Numbers are converted; for other types this raises a Lua
-   * error.
-   */
+  /** Ensures that an argument is a string. Converts a number; other types raise a Lua error. */
   checkText(index: number): void {
     if (this.typeOf(index) !== LuaType.string) {
       this.api.luaL_checklstring(this.state, index, 0)
@@ -207,10 +195,7 @@ export class LuaMachine {
     throw new Error('Lua has not raised an error')
   }
 
-  /**
-   * Puts a part of a Lua string on top of the stack.
-   * @param start Its address.
-   */
+  /** Pushes a new string, made of `length` bytes at the address `start` in Lua's memory. */
   pushSlice(start: number, length: number): void {
     this.api.lua_pushlstring(this.state, start, length)
   }
@@ -232,10 +217,7 @@ export class LuaMachine {
     this.api.lua_pushboolean(this.state, Number(value))
   }
 
-  /**
-   * Pushes the value that stands for JSON's null: a light userdata, which is neither false nor a
-   * text.
-   */
+  /** Pushes JSON's null: a light userdata, which is neither false nor a string. */
   pushJsonNull(): void {
     this.api.lua_pushlightuserdata(this.state, 0)
   }
@@ -268,12 +250,12 @@ export class LuaMachine {
     else this.pushBytes(Buffer.from(text))
   }
 
-  /** @param items How many items it will get, so that it need not grow. */
+  /** @param items The array size to preallocate. */
   pushTable(items = 0): void {
     this.api.lua_createtable(this.state, items, 0)
   }
 
-  /** @param tag A number that is passed to the function. */
+  /** @param tag A number that is passed to `run` on each call. */
   pushFunction(run: HostFunction, tag = 0): void {
     this.pushClosure(run, 0, tag)
   }
@@ -306,7 +288,7 @@ export class LuaMachine {
     }
   }
 
-  /** Removes the value on top of the stack and stores it in the table below it. */
+  /** Pops a value, and stores it under the integer key `index` in the table below it. */
   setIndex(index: number): void {
     this.api.lua_rawseti(this.state, -2, index)
   }
@@ -347,15 +329,12 @@ export class LuaMachine {
     this.api.lua_call(this.state, count, results)
   }
 
-  /**
-   * Replaces the key on top of the stack by the value that the table at `index` has for it.
-   * Metatables are used.
-   */
+  /** Replaces the key on top of the stack by its value in the table at `index`. Uses metatables. */
   lookUp(index: number): void {
     this.api.lua_gettable(this.state, index)
   }
 
-  /** Converts a number on the stack to a text. */
+  /** Converts a number on the stack to a string, in place. */
   toText(index: number): void {
     if (this.typeOf(index) === LuaType.number) this.api.lua_tolstring(this.state, index, 0)
   }
@@ -371,10 +350,7 @@ export class LuaMachine {
     this.api.lua_insert(this.state, index)
   }
 
-  /**
-   * Removes the table on top of the stack. It becomes the environment of functions that are created
-   * later.
-   */
+  /** Pops a table, and makes it the environment of functions that are created later. */
   setGlobals(): void {
     this.api.lua_replace(this.state, GLOBALS)
   }
@@ -400,10 +376,7 @@ export class LuaMachine {
     this.api.luaL_unref(this.state, REGISTRY, reference)
   }
 
-  /**
-   * Compiles a source text and puts the function on top of the stack.
-   * @returns what is wrong with the source.
-   */
+  /** Compiles source code and pushes the function. Returns the error message if that fails. */
   load(text: Uint8Array, name: string): string | undefined {
     // Bytecode could read and write memory outside the script. The space makes Lua parse it as
     // source, which fails.
@@ -423,7 +396,7 @@ export class LuaMachine {
     return this.api.lua_pcall(this.state, count, results, handler) === 0
   }
 
-  /** Throws the error that a function has thrown and that scripts must not see, if any. */
+  /** Rethrows and clears `fault`, if a host function has set it. */
   throwFault(): void {
     const { fault } = this
     this.fault = undefined
@@ -434,7 +407,7 @@ export class LuaMachine {
     const outer = this.state
     this.state = state
     try {
-      // After such an error, functions do nothing, so a script that has caught it cannot continue.
+      // After a fault all host functions fail, so a script that caught the error cannot continue.
       if (this.fault === undefined) {
         const { heap } = this
         const running = heap.word(heap.word(heap.word(state + CALL_AT) + FUNCTION_AT))
@@ -447,8 +420,7 @@ export class LuaMachine {
     } finally {
       this.state = outer
     }
-    // This call leaves all functions up to the one that catches the error, by an exception that
-    // must not be caught here.
+    // `lua_error` unwinds to the enclosing `pcall` by an exception, so it is outside the `try`.
     return this.api.lua_error(state)
   }
 
@@ -476,10 +448,7 @@ export class LuaMachine {
   }
 }
 
-/**
- * Whether the error comes from one of our functions. An error of the interpreter itself makes it
- * unusable.
- */
+/** Whether a host function threw the error, and not the interpreter, which is then unusable. */
 function isHostError(error: unknown): boolean {
   return error instanceof Error && !(error instanceof RangeError) && error.name !== 'RuntimeError'
 }

@@ -26,14 +26,14 @@ import type { LuaMachine } from './lua-machine'
 
 /** How deep tables may be nested. */
 const DEPTH_MAX = 1_000
-/** The memory that each value of a reply needs, besides its text. */
+/** The memory that is counted for each value of a reply, besides the bytes of a string. */
 const REPLY_VALUE_BYTES = 64
-/** Numbers in commands have this many digits, which distinguishes any two of them. */
+/** Numbers in commands are formatted with this many digits, enough to tell all doubles apart. */
 const NUMBER_DIGITS = 17
 
 /**
- * The fields that give a table a special meaning. They are on the stack in this order: see
- * `readReply`.
+ * The fields that give a table a special meaning. `ScriptState` keeps these names on the Lua stack,
+ * in this order, so that `readReply` can find each by its offset from the first.
  */
 export const REPLY_NAMES: readonly string[] = Object.freeze([
   ...['err', 'ok', 'double', 'big_number', 'verbatim_string', 'map', 'set'],
@@ -47,8 +47,8 @@ const [ERR, OK, DOUBLE, BIG_NUMBER, VERBATIM, MAP, SET, FORMAT, STRING, SOURCE, 
   ]
 
 /**
- * Puts a reply on top of the stack.
- * @param version With 3, more kinds of replies are distinguished, by tables with one field.
+ * Pushes a Redis reply as a Lua value.
+ * @param version With RESP3, doubles, maps, sets and verbatim strings become tables with one field.
  */
 export function pushReply(lua: LuaMachine, reply: RespReply, version: RespVersion = 2): void {
   if (reply instanceof Buffer) lua.pushBytes(reply)
@@ -125,8 +125,9 @@ function pushPairs(lua: LuaMachine, { pairs }: Pairs, version: RespVersion): voi
 
 function pushList(lua: LuaMachine, replies: readonly RespReply[], version: RespVersion): void {
   lua.reserve(4)
-  // The table gets the size to which it would have grown, a power of two. The length of a table
-  // with nil among its items depends on that size, and only version 3 has nil in replies.
+  // Preallocate the power of two to which the table would have grown. Not for RESP3: its replies
+  // can contain nil, and the length of a table with nil items depends on how the table was
+  // allocated.
   const { length } = replies
   lua.pushTable(version === 2 && length > 0 ? 2 ** (32 - Math.clz32(length - 1)) : 0)
   for (let i = 0; i < replies.length; i += 1) {
@@ -141,7 +142,7 @@ function pushField(lua: LuaMachine, name: string, text: string | Buffer): void {
   lua.setField(name)
 }
 
-/** Returns an argument of a command; undefined if it is neither a text nor a number. */
+/** Returns an argument of a command; undefined if it is neither a string nor a number. */
 export function readArgument(lua: LuaMachine, index: number): Buffer | undefined {
   const at = lua.at(index)
   const type = lua.heap.type(at)
@@ -155,7 +156,7 @@ export function readArgument(lua: LuaMachine, index: number): Buffer | undefined
  *
  * @param at The address of the result.
  * @param names The address of the first of `REPLY_NAMES`.
- * @param version 3 if the script has selected it. Then false does not become null.
+ * @param version 3 if the script has selected RESP3, in which false does not become null.
  * @throws NodeRefusal if tables are nested too deeply, or if the reply is too large.
  */
 export function readReply(
@@ -172,7 +173,7 @@ export function readReply(
  * @param at The address of the value that was raised.
  */
 export function readFailure(heap: LuaHeap, at: number, names: number, sha1: string): string {
-  // If memory has run out, the error is a text, because Lua cannot create a table.
+  // If memory has run out, the error is a plain string, because Lua cannot create a table.
   if (heap.type(at) === LuaType.string) return `ERR ${heap.string(at)} script: ${sha1}`
   const [message, source, line] = [ERR, SOURCE, LINE].map((name) => textIn(heap, at, names + name))
   const position = source === undefined ? '' : `, on ${source}:${line}.`
@@ -185,10 +186,7 @@ function integerOf(number: number): number | bigint {
   return Number.isSafeInteger(whole) ? whole : signed64(number)
 }
 
-/**
- * Returns a field that is a text or a number.
- * @param name The address of its name.
- */
+/** Returns a string or number field as text. `name` is the address of the field's name. */
 function textIn(heap: LuaHeap, table: number, name: number): string | undefined {
   const field = heap.field(table, name)
   const type = field === 0 ? LuaType.nil : heap.type(field)

@@ -1,6 +1,6 @@
 /**
- * The system calls that the interpreter's C library imports. None of them gives access to files,
- * the environment or the time, so a script can only compute.
+ * Instantiates the Lua interpreter, and provides the system calls that its C library imports. None
+ * of them gives access to files, the environment or the time, so a script can only compute.
  */
 
 type Call = (...args: number[]) => number
@@ -14,10 +14,7 @@ export interface Exports {
 /** The error code ENOSYS: the function is not implemented. */
 const ENOSYS = -52
 const PAGE_BYTES = 64 * 1024
-/**
- * The exception with which the C library implements `longjmp`, to return from several functions
- * together.
- */
+/** The value that is thrown to implement C's `longjmp`, with which Lua raises errors. */
 const LONG_JUMP = Number.POSITIVE_INFINITY
 
 /**
@@ -74,8 +71,8 @@ export function instantiate(module: WasmModule, memoryBytesMax: number): Exports
 
 /**
  * Makes a JavaScript function callable from C.
- * @param parameters How many parameters it has.
- * @returns its index in the table of functions.
+ * @param parameters The number of its parameters, all 32-bit integers.
+ * @returns its index in the WebAssembly function table, which C uses as the function pointer.
  */
 export function addFunction(
   { __indirect_function_table: table }: Exports,
@@ -89,7 +86,7 @@ export function addFunction(
     ...new Array(parameters).fill(0x7f),
     ...(hasResult ? [1, 0x7f] : [0]),
   ]
-  // A module that only imports a function and exports it again, as "f".
+  // A table takes only WebAssembly functions, so this module imports `run` and re-exports it.
   const bytes = [
     ...[0, 0x61, 0x73, 0x6d, 1, 0, 0, 0],
     ...[1, type.length + 1, 1, ...type],
@@ -103,10 +100,7 @@ export function addFunction(
   return index
 }
 
-/**
- * The parts of `WebAssembly` that are used here. Node's type definitions lack them, because they
- * expect those of browsers.
- */
+/** The parts of `WebAssembly` that we use. Node's type definitions leave them to the DOM's. */
 export interface WasmModule {
   readonly isModule?: never
 }

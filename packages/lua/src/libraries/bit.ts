@@ -6,10 +6,7 @@ import type { HostFunction, Library, LuaMachine } from '../interpreter/lua-machi
  * @see https://bitop.luajit.org/semantics.html
  */
 
-/**
- * Adding this constant to a number moves the lowest 32 bits of its integer part to the lower word
- * of the double.
- */
+/** Adding this rounds a number to an integer, whose low 32 bits are then the double's low word. */
 const SHIFT = 2 ** 52 + 2 ** 51
 const HEX_DIGITS = 8
 

@@ -45,15 +45,12 @@ export class CJson {
     }
   }
 
-  /**
-   * Resets the settings to their defaults. This also drops those of objects that earlier scripts
-   * created with `new`, which no longer exist.
-   */
+  /** Resets the settings, and drops the settings of objects that scripts created with `new`. */
   reset(): void {
     this.settings = [newJsonSettings()]
   }
 
-  /** Puts a table with all functions on top of the stack. */
+  /** Pushes a new `cjson` object, with all functions and its own settings. */
   readonly push: HostFunction = (lua) => {
     lua.pushTable()
     const tag = this.settings.push(newJsonSettings()) - 1

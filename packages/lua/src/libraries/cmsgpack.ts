@@ -7,13 +7,10 @@ import {
   type LuaMachine,
 } from '../interpreter/lua-machine'
 
-/**
- * Tables that are nested deeper than this are packed as nil. This ends the packing of tables that
- * contain themselves.
- */
+/** Tables nested deeper than this are packed as nil, so that packing a cyclic table ends. */
 const PACKED_DEPTH_MAX = 16
 const UNPACKED_DEPTH_MAX = 2_000
-/** Packing one value takes as long as this many instructions of a script. */
+/** Packing one value is charged to the script as this many instructions. */
 const INSTRUCTIONS_EACH = 10
 const TOO_MANY =
   'stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)'
@@ -24,8 +21,9 @@ const FALSE = 0xc2
 const TRUE = 0xc3
 
 /**
- * The first bytes of values that have a length. A short length is part of the byte itself, longer
- * ones follow in 1, 2 or 4 bytes. In `sized`, 0 means that the format has no such size.
+ * The type bytes of a MessagePack type with a length. A length up to `shortMax` is added to
+ * `short`. A longer length follows one of the `sized` bytes, in 1, 2 or 4 bytes; 0 marks a missing
+ * form.
  */
 interface Heads {
   readonly short: number
@@ -36,10 +34,7 @@ const TEXT: Heads = { short: 0xa0, shortMax: 31, sized: [0xd9, 0xda, 0xdb] }
 const LIST: Heads = { short: 0x90, shortMax: 15, sized: [0, 0xdc, 0xdd] }
 const MAP: Heads = { short: 0x80, shortMax: 15, sized: [0, 0xde, 0xdf] }
 
-/**
- * Encodes Lua values as MessagePack. Integers are encoded as such, other numbers in 4 bytes if that
- * loses no precision.
- */
+/** Encodes Lua values as MessagePack. A non-integer takes 4 bytes if that loses no precision. */
 class Packer {
   constructor(
     private readonly lua: LuaMachine,
@@ -85,10 +80,7 @@ class Packer {
     }
   }
 
-  /**
-   * Returns how many entries a table has, and the highest integer key. The latter is -1 if there
-   * are other keys.
-   */
+  /** Returns a table's entry count and highest key; -1 unless all keys are positive integers. */
   private measure(at: number): [count: number, length: number] {
     const { heap } = this
     const slots = heap.slotCount(at)
@@ -111,7 +103,7 @@ class Packer {
     if (!isWhole) this.writeDouble(number)
     else if (number >= 0 ? number < 0x80 : number >= -0x20) output.byte(number & 0xff)
     else if (number > 0) this.writeInteger(number, 0xcc, number)
-    // Maps -128 and 127 to the same size, and so on, so that both are encoded in one byte.
+    // Map the negative number to an unsigned one of equal width: -128 to 254, which fits a byte.
     else this.writeInteger(number, 0xd0, (-1 - number) * 2)
   }
 
@@ -177,20 +169,14 @@ function numberAt(heap: LuaHeap, key: number): number {
 
 /** Decodes MessagePack in Lua's memory. Each value is pushed onto the Lua stack as it is read. */
 class Unpacker {
-  /**
-   * @param at The address of the next value.
-   * @param end The address after the last one.
-   */
+  /** `at` is the address of the next value, and `end` the address after the input. */
   constructor(
     private readonly lua: LuaMachine,
     public at: number,
     private readonly end: number,
   ) {}
 
-  /**
-   * Decodes the next value.
-   * @throws LuaError
-   */
+  /** Decodes the next value and pushes it. @throws LuaError */
   push(depth = 0): void {
     const { lua } = this
     const head = lua.heap.bytes[this.take(1)]!
@@ -210,7 +196,7 @@ class Unpacker {
     else if (head >= 0xd9 && head <= 0xdb) this.pushText(this.size(head - 0xd9))
     else if (head === 0xdc || head === 0xdd) this.pushList(this.size(head - 0xdb), depth + 1)
     else if (head >= 0xde) this.pushMap(this.size(head - 0xdd), depth + 1)
-    // Redis refuses binary data. Here it becomes a text.
+    // Redis refuses MessagePack's binary type. Here it becomes a string.
     else if (head >= 0xc4 && head <= 0xc6) this.pushText(this.size(head - 0xc4))
     else throw new LuaError('Bad data format in input.')
   }
@@ -233,10 +219,7 @@ class Unpacker {
     return this.lua.heap.bytes.readUIntBE(this.take(1 << power), 1 << power)
   }
 
-  /**
-   * Consumes bytes.
-   * @returns their address.
-   */
+  /** Consumes `count` bytes, and returns their address. */
   private take(count: number): number {
     const { at } = this
     if (this.end - at < count) throw new LuaError('Missing bytes in input.')

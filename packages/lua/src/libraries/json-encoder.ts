@@ -4,7 +4,6 @@ import { type LuaHeap, LuaType } from '../interpreter/lua-heap'
 import { LuaError } from '../interpreter/lua-machine'
 import type { JsonSettings } from './json-settings'
 
-/** The short escape sequences. */
 const SHORT: Readonly<Record<number, string>> = Object.freeze({
   8: '\\b',
   9: '\\t',
@@ -23,7 +22,7 @@ const ESCAPES: readonly (string | undefined)[] = Array.from({ length: 256 }, (_,
 const DEPTH_MAX = 2_000
 const INT_MAX = 2 ** 31 - 1
 const INT_MIN = -(2 ** 31)
-/** Writing one value takes as long as this many instructions of a script. */
+/** Writing one value is charged to the script as this many instructions. */
 const INSTRUCTIONS_EACH = 10
 const TYPE_NAMES = [
   ...['nil', 'boolean', 'userdata', 'number', 'string', 'table'],
@@ -39,7 +38,7 @@ export class JsonEncoder {
     private readonly heap: LuaHeap,
     private readonly output: ByteOutput,
     private readonly settings: JsonSettings,
-    /** Called with the amount of work that was done. It may throw. */
+    /** Charges work to the script. It throws if the script has exceeded a limit. */
     private readonly spend: (instructions: number) => void,
   ) {}
 
@@ -122,7 +121,7 @@ export class JsonEncoder {
       if (key !== 0 && heap.type(key) !== LuaType.number) return 0
       const number = key === 0 ? slot + 1 : heap.number(key)
       if (number < 1 || Math.floor(number) !== number) return 0
-      // An index beyond 32 bits makes the table an object, whatever the settings for gaps are.
+      // An index beyond 32 bits makes the table an object, regardless of the sparse settings.
       if (number > length) length = number > INT_MAX ? INT_MIN : number
       count += 1
     }

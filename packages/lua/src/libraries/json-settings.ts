@@ -1,19 +1,13 @@
 import { LuaType } from '../interpreter/lua-heap'
 import type { HostFunction, Library, LuaMachine } from '../interpreter/lua-machine'
 
-/**
- * The settings of `cjson` that a script can change. Each object that `new` creates begins with the
- * defaults.
- */
+/** The `cjson` settings that a script can change. Each `cjson.new()` starts with the defaults. */
 export interface JsonSettings {
-  /** Whether lists with many gaps are written as objects. Otherwise they are refused. */
+  /** Whether excessively sparse arrays are written as objects. Otherwise they are refused. */
   sparseConvert: boolean
-  /**
-   * A list has many gaps if its length exceeds the number of its items by this factor. 0 means
-   * never.
-   */
+  /** An array is excessively sparse if its length exceeds this times its item count. 0: never. */
   sparseRatio: number
-  /** Lists up to this length may have any number of gaps. */
+  /** Arrays up to this length never count as excessively sparse. */
   sparseSafe: number
   encodeDepth: number
   decodeDepth: number
@@ -47,9 +41,9 @@ type KeyOf<Value> = {
 }[keyof JsonSettings]
 
 /**
- * Returns the functions that change settings. Each takes new values, if any, and returns the
- * current ones.
- * @param of Returns the settings of a `cjson` object.
+ * Returns the Lua functions that change settings. Each takes optional new values, and returns the
+ * current values.
+ * @param of Returns the settings of the `cjson` object with this tag.
  */
 export function settingFunctions(of: (tag: number) => JsonSettings): Library {
   const count = (key: KeyOf<number>, min: number, max: number): HostFunction => {
@@ -92,7 +86,7 @@ export function settingFunctions(of: (tag: number) => JsonSettings): Library {
 
 function checkCount(lua: LuaMachine, max: number): void {
   if (lua.top > max) lua.argError(max + 1, 'found too many arguments')
-  // The results are pushed above the arguments.
+  // Pad missing arguments with nil, so that the results are pushed above all arguments.
   lua.top = max
 }
 

@@ -1,13 +1,10 @@
 import type { ByteOutput } from '../interpreter/byte-output'
 import type { LuaHeap } from '../interpreter/lua-heap'
 
-/** The numbers that C's `strtod` accepts, which are more than those of JSON. */
+/** The number syntax of C's `strtod`, which accepts more than JSON does. */
 const NUMBER =
   /[+-]?(?:0x(?:[0-9a-f]+\.?[0-9a-f]*|\.[0-9a-f]+)(?:p[+-]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?|nan(?:\(\w*\))?)/iy
-/**
- * Matches numbers that JSON does not have: with a plus sign or a leading zero, hexadecimal, or not
- * finite.
- */
+/** Numbers that JSON forbids: with a plus sign or a leading zero, hexadecimal, or not finite. */
 const INVALID_NUMBER = /\+|-?(?:0[0-9x]|inf|nan)/iy
 /** Integers with up to this many digits are exact. */
 const EXACT_DIGITS = 15
@@ -36,7 +33,7 @@ const SIGNS: ReadonlyMap<number, JsonToken> = new Map(
   ).map(([sign, token]) => [sign.charCodeAt(0), token]),
 )
 
-/** The names are those that `cjson` uses in its errors. */
+/** The token names are the same as in `cjson`'s error messages. */
 export type JsonToken =
   | 'T_OBJ_BEGIN'
   | 'T_OBJ_END'
@@ -145,10 +142,7 @@ export class JsonTokens {
     return 'T_NUMBER'
   }
 
-  /**
-   * The fast path for short integers, which most numbers are.
-   * @returns whether this was one.
-   */
+  /** The fast path for short integers, the most common numbers. Returns false for any other. */
   private shortNumber(bytes: Buffer): boolean {
     const start = bytes[this.at] === MINUS ? this.at + 1 : this.at
     let value = 0

@@ -2,7 +2,7 @@ import type { LuaHeap } from '../interpreter/lua-heap'
 import { LuaError } from '../interpreter/lua-machine'
 
 const CAPTURES_MAX = 32
-/** Each optional item and each capture is a recursion, which needs stack memory. */
+/** Limits the recursion, which needs stack memory. Each optional item and capture adds a level. */
 const DEPTH_MAX = 2_000
 /** The number of steps after which `spend` is called. */
 const STEPS_EVERY = 10_000
@@ -46,8 +46,8 @@ CLASSES.forEach(([letter, ranges], i) => {
 
 /**
  * Matches Lua patterns, with the results and errors that Lua's manual describes in section 5.4.1.
- * Unlike Lua's own functions it can be interrupted, because some patterns take practically forever.
- * Texts and patterns are in Lua's memory, and positions are addresses there.
+ * Some patterns take practically forever, so this matcher, unlike Lua's own, can be interrupted.
+ * Strings and patterns stay in Lua's memory, and positions are addresses there.
  */
 export class PatternMatcher {
   level = 0
@@ -59,13 +59,13 @@ export class PatternMatcher {
   private steps = 0
   private depth = 0
 
-  /** @param spend Called with the number of steps that were done. It may throw. */
+  /** @param spend Charges steps to the script. It throws if the script has exceeded a limit. */
   constructor(
     private readonly heap: LuaHeap,
     private readonly spend: (steps: number) => void,
   ) {}
 
-  /** Sets the text in which `match` works. */
+  /** Sets the address range of the string that `match` searches. */
   setText(begin: number, end: number): void {
     this.begin = begin
     this.end = end
@@ -150,7 +150,6 @@ export class PatternMatcher {
     return found
   }
 
-  /** Counts one step. */
   private step(): void {
     this.steps += 1
     if (this.steps < STEPS_EVERY) return
@@ -245,8 +244,8 @@ export class PatternMatcher {
   }
 
   /**
-   * `%f[set]`: matches the position at which the set begins.
-   * @returns the next item.
+   * `%f[set]`: matches if the byte at `at` is in the set, and the byte before is not.
+   * @returns the address of the next pattern item, or `NONE`.
    */
   private frontier(at: number, item: number): number {
     const { bytes } = this

@@ -1,8 +1,8 @@
 import { type Library, LuaError } from '../interpreter/lua-machine'
 
 /**
- * `x = x · 0x5DEECE66D + 11` modulo 2^48. The number is kept in two halves of 24 bits, whose
- * products are exact.
+ * The generator is `x = x · 0x5DEECE66D + 11` modulo 2^48. `x` is kept in two halves of 24 bits, so
+ * that the products are exact in a double.
  */
 const FACTOR_HIGH = 0x5de
 const FACTOR_LOW = 0xece66d
@@ -13,7 +13,7 @@ const SEED_TAIL = 0x330e
 const RESULT_MAX = 2 ** 31 - 1
 
 /**
- * The random numbers that Redis gives scripts for the same seed.
+ * Generates the same random numbers as Redis does for the same seed.
  *
  * @see POSIX, lrand48
  */
@@ -31,7 +31,7 @@ export class Random48 {
     this.low = (seed & 0xff) * 2 ** 16 + SEED_TAIL
   }
 
-  /** Returns a number from 0 to below 1. */
+  /** Returns a number in [0, 1). */
   next(): number {
     const low = this.low * FACTOR_LOW + ADDEND
     const carried = Math.floor(low / HALF) + this.low * FACTOR_HIGH

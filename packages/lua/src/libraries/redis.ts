@@ -12,17 +12,16 @@ import { pushReply, readArgument } from '../interpreter/lua-values'
 const REPLICATION_FLAGS = 3
 const LOG_LEVEL_MAX = 3
 
-/** What the library `redis` needs from the code that runs a script. */
 export interface ScriptHost {
   readonly call: {
     (words: readonly Buffer[]): RespReply
     readonly isAllowed?: (words: readonly Buffer[]) => boolean
   }
-  /** The protocol version that the script has selected for replies. */
+  /** The RESP version that the script has selected with `redis.setresp`. */
   version: 2 | 3
 }
 
-/** The library `redis`: runs commands, and has some related functions. */
+/** The Lua library `redis`, through which a script runs commands. */
 export function redisLibrary(host: ScriptHost): Library {
   const ask = (lua: LuaMachine): RespReply => {
     const words = readWords(lua)
@@ -53,8 +52,8 @@ export function redisLibrary(host: ScriptHost): Library {
     },
     status_reply: reply((text) => ['ok', text]),
     error_reply: reply((text) => ['err', errorText(text)]),
-    // These functions only check their arguments: the way in which nodes replicate cannot be
-    // chosen, and scripts have no log.
+    // `set_repl` and `log` only check their arguments: a script cannot choose how nodes replicate,
+    // and scripts have no log.
     set_repl: (lua) => {
       if (lua.top !== 1) throw wrong('redis.set_repl() requires two arguments.')
       if ((lua.number(1) & ~REPLICATION_FLAGS) === 0) return 0
@@ -82,9 +81,9 @@ function wrong(message: string): LuaErrorReply {
   return new LuaErrorReply(`ERR ${message}`)
 }
 
-/** Formats an error: its first word is the error code, if there are several words. */
+/** Formats an error as Redis does: the first of several words is the code, otherwise ERR is. */
 function errorText(text: string): string {
-  // A C string ends at the first zero byte.
+  // Cut at the first zero byte, as Redis does with its C strings.
   const whole = text.replace(/^-/, '').split('\0', 1)[0]!
   const end = whole.indexOf(' ')
   const message = whole.slice(end + 1).replace(/^[\r\n]+|[\r\n]+$/g, '')

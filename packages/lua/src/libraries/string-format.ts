@@ -5,7 +5,7 @@ import { type HostFunction, LuaError, type LuaMachine } from '../interpreter/lua
 const PERCENT = 37
 const FLAGS_MAX = 5
 const INT_MAX = 2 ** 31 - 1
-/** Texts from this length on are not padded, and may contain zero bytes. */
+/** Without a precision, `%s` copies a string this long whole: no padding, zero bytes included. */
 const LONG_TEXT = 100
 const FRACTIONS: ReadonlySet<string> = new Set(['e', 'E', 'f', 'g', 'G'])
 const BASES: Readonly<Record<string, number>> = Object.freeze({
@@ -27,10 +27,10 @@ interface Spec {
 const PLAIN: Spec = { text: '', flags: '', width: 0, precision: undefined }
 
 /**
- * `string.format` with integers of 64 bits. In Lua's own function they have only 32 bits here, too
- * few for a time in milliseconds.
+ * `string.format` with 64-bit integers. In the WebAssembly build, the built-in function has only
+ * 32-bit integers, too small for a time in milliseconds.
  *
- * @param pushOwn Puts Lua's own function on top of the stack. It formats fractions.
+ * @param pushOwn Pushes the built-in `string.format`, which still formats floating-point numbers.
  */
 export function formatFunction(pushOwn: (lua: LuaMachine) => void): HostFunction {
   const output = new ByteOutput()
@@ -94,7 +94,7 @@ function write(
   else if (option === 'c') {
     const number = lua.argInteger(index)
     const byte = Math.abs(number) > INT_MAX ? 0 : number & 0xff
-    // A C string ends at the first zero byte.
+    // Cut at the first zero byte, as Lua does with its C strings.
     const text = pad(String.fromCharCode(byte), spec)
     output.text(text.split('\0', 1)[0]!)
   } else if (option === 's') {

@@ -11,16 +11,14 @@ const SPECIAL = /[\^$*+?.([%-]/
 const COMPARISONS_MAX = 2 ** 26
 
 /**
- * The functions `find`, `match`, `gmatch` and `gsub` of `string`. They work like Lua's own, but
- * stop when the script exceeds its time limit.
- *
- * @param lua The interpreter whose texts are searched.
+ * `string.find`, `match`, `gmatch` and `gsub`. They work like Lua's built-in functions, but stop
+ * when the script exceeds its time limit.
  */
 export function searchLibrary(lua: LuaMachine): Library {
   const output = new ByteOutput()
   // One step takes about as long as one instruction.
   const newMatcher = () => new PatternMatcher(lua.heap, (steps) => lua.spend(steps))
-  // `gsub` needs a matcher of its own if it calls a function, because that function may search too.
+  // Shared, except by a `gsub` that calls back into Lua, because the callback may search too.
   const matcher = newMatcher()
   return {
     find: () => find(lua, matcher, true),
@@ -91,8 +89,8 @@ function findPlain(lua: LuaMachine, first: number): number {
   const length = heap.length(sought)
   const from = heap.stringStart(sought)
   const needle = heap.bytes.subarray(from, from + length)
-  // The text is searched in parts. The worst case, in which almost all bytes are equal, could
-  // otherwise take too long.
+  // Search in windows, and check the time limit after each. The worst case, in which almost all
+  // bytes are equal, could otherwise run far beyond the limit.
   const window = Math.max(1, Math.floor(COMPARISONS_MAX / Math.max(1, length)))
   for (let at = begin + first; at + length <= end; at += window) {
     const until = Math.min(end, at + window + length - 1)
@@ -108,10 +106,7 @@ function findPlain(lua: LuaMachine, first: number): number {
   return 1
 }
 
-/**
- * The iterator of `gmatch`. Its upvalues are the text, the pattern and the position at which to
- * continue.
- */
+/** The iterator of `gmatch`. Its upvalues are the string, the pattern and the next position. */
 function findNext(lua: LuaMachine, matcher: PatternMatcher): number {
   lua.top = 0
   for (let i = 1; i <= 3; i += 1) lua.pushUpvalue(i)
@@ -212,10 +207,7 @@ function replace(lua: LuaMachine, matcher: PatternMatcher, output: ByteOutput): 
   return 2
 }
 
-/**
- * Appends the replacement text, which is the third argument. In it, `%1` stands for the first
- * capture.
- */
+/** Appends `gsub`'s replacement string (argument 3), in which `%1` is the first capture. */
 function writeText(
   lua: LuaMachine,
   output: ByteOutput,
@@ -248,8 +240,8 @@ function writeText(
 }
 
 /**
- * Appends the replacement that the third argument, a table or a function, returns for the captures.
- * A table is only asked for the first one.
+ * Appends the replacement that `gsub`'s argument 3 yields for a match. A function is called with
+ * all captures, and a table is indexed with the first capture.
  */
 function writeValue(
   lua: LuaMachine,

@@ -4,7 +4,7 @@ import { LuaType } from '../interpreter/lua-heap'
 import { type Library, LuaError, type LuaMachine } from '../interpreter/lua-machine'
 
 /**
- * The library `struct`: numbers and texts in the layout of C structs, as on a machine with 64 bits.
+ * The library `struct`: packs numbers and strings like C structs on a 64-bit machine.
  *
  * @see http://www.inf.puc-rio.br/~roberto/struct/
  */
@@ -184,7 +184,7 @@ function unpack(lua: LuaMachine): number {
   return lua.top - 2
 }
 
-/** Returns the length of a text of type `c0`, which is the previous result. Removes that result. */
+/** Pops and returns the previous result, which gives the length of a `c0` string. */
 function takeSize(lua: LuaMachine): number {
   const size = lua.top === 2 ? undefined : sizeIn(lua)
   if (size === undefined) throw new LuaError("format 'c0' needs a previous size")
@@ -226,8 +226,8 @@ function readInteger(
     word = BigInt.asUintN(64, (word << 8n) | BigInt(byte))
   }
   if (!isSigned) return Number(word)
-  // Integers of more than 8 bytes lose their first bytes. The sign bit is found with the same shift
-  // as in C.
+  // An integer of more than 8 bytes keeps only its low 8 bytes. To find the sign bit, the shift
+  // count wraps at 64, as in the C library.
   const sign = BigInt.asUintN(64, -1n << BigInt((size * 8 + 63) & 63))
   return Number(BigInt.asIntN(64, (word & sign) === 0n ? word : word | sign))
 }

@@ -1,9 +1,8 @@
 import type { Library, LuaMachine } from '../interpreter/lua-machine'
 
 /**
- * Lua functions with integers of 64 bits, as on the machines that Redis runs on. In the
- * interpreter's own functions, integers have 32 bits, and larger numbers become 0 or the lowest
- * integer.
+ * Replaces built-in Lua functions by versions with 64-bit integers, as Redis has. In the
+ * WebAssembly build, integers have 32 bits, and larger numbers become 0 or the lowest integer.
  */
 
 const ULONG_MAX = 2 ** 64
@@ -50,7 +49,7 @@ export const WIDE_LIBRARY: Library = Object.freeze({
   },
 })
 
-/** Converts a position that may count from the end, as a negative number. */
+/** Converts a negative position, which counts from the end, to a position from the start. */
 function fromStart(position: number, length: number): number {
   return position < 0 ? Math.max(0, position + length + 1) : position
 }

@@ -26,13 +26,13 @@ export type UserRule<Password = GivenPassword> =
   | { readonly do: 'remove-passwords' }
   | { readonly do: 'certificate'; readonly isAccepted: boolean }
   | ({ readonly do: 'grant' | 'revoke' } & Grant)
-  /** Earlier nodes refuse these rules. They would ignore a further field, and grant other keys. */
+  /** Rules of their own, because older nodes would ignore `keyspace` and grant the wrong keys. */
   | ({ readonly do: 'grant-in' | 'revoke-in'; readonly keyspace: string } & Grant)
   | { readonly do: 'revoke-all'; readonly kinds: readonly GrantKind[] }
   | { readonly do: 'allow' | 'withhold'; readonly categories: readonly Category[] }
   /** Ends all tokens that were issued to the user so far. */
   | { readonly do: 'revoke-tokens' }
-  /** Sets the limits that it names. 0 removes one. */
+  /** Sets the given limits. A limit of 0 is removed. */
   | ({ readonly do: 'limit' } & UserLimits)
 
 /** The rule that adds or removes a grant, which names its keyspace by `keyspace`. */
@@ -52,7 +52,7 @@ export interface EditId {
 export type AccessEdit<Password = GivenPassword> =
   | {
       /**
-       * 'add-user' refuses an existing user, and 'change-user' a missing one. 'set-user' takes
+       * 'add-user' refuses an existing user, and 'change-user' a missing user. 'set-user' accepts
        * both, as Redis does: a user that it adds begins disabled, with all categories withheld.
        */
       readonly do: 'add-user' | 'change-user' | 'set-user'
@@ -64,14 +64,14 @@ export type AccessEdit<Password = GivenPassword> =
   | {
       readonly do: 'revoke-token'
       readonly id: string
-      /** Set by the node if the owner of the id asks. Such revocations have limits of their own. */
+      /** Set by the node if the token's owner asks. Such revocations are limited separately. */
       readonly isOwn?: boolean
     }
   | { readonly do: 'tls'; readonly mode: TlsRequirement }
   | {
-      /** Sets the users of a backup, with the hashes of their passwords. Others stay. */
+      /** Restores the users of a backup, with their password hashes. Other users stay. */
       readonly do: 'restore-users'
-      /** Clients send them as `storedAccess` returns them, each with its `saltClusterId`. */
+      /** Clients send these as `storedAccess` encodes them, each with its `saltClusterId`. */
       readonly users: readonly User[]
       /** Whether existing users stay as they are. */
       readonly onlyMissing: boolean
@@ -83,7 +83,7 @@ export interface AccessAnswer {
   readonly epoch: number
   /** How many users, tokens or modes have changed; 0 if everything was as asked already. */
   readonly changed: number
-  /** The members that have not confirmed the change. They decide as before until they get it. */
+  /** The members that have not confirmed the change. They apply the old rules meanwhile. */
   readonly pending: readonly string[]
 }
 
@@ -171,10 +171,7 @@ export interface AuditEntry {
   readonly node: string
   /** The kind of event. */
   readonly event: 'login' | 'refusal' | 'change' | 'read' | 'write' | 'dropped'
-  /**
-   * The user's name. Empty if a failed login names no user: what was sent as a name may be a
-   * password.
-   */
+  /** The user's name. Empty for a failed login with an unknown name, which may be a password. */
   readonly user: string
   /** The id of the token that the user has logged in with. */
   readonly tokenId?: string

@@ -64,7 +64,7 @@ export function isUserLimit(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) >= 0 && (value as number) <= USER_LIMIT_MAX
 }
 
-/** Returns the user with these limits. Those that are 0 are left out. */
+/** Returns the user with these limits. Limits of 0 are left out. */
 export function withLimits({ limits: _, ...user }: User, limits: UserLimits): User {
   const set = LIMIT_NAMES.filter((name) => limits[name]).map((name) => [name, limits[name]])
   return set.length === 0 ? user : { ...user, limits: Object.fromEntries(set) }
@@ -74,10 +74,7 @@ export function withLimits({ limits: _, ...user }: User, limits: UserLimits): Us
 export interface User {
   /** The name that the user logs in with. */
   readonly name: string
-  /**
-   * The epoch in which the user was added. It distinguishes the user from an earlier one of this
-   * name.
-   */
+  /** The epoch in which the user was added. It tells apart users that had the same name. */
   readonly sinceEpoch: number
   /** The user's tokens carry this number. It changes when all of them are revoked. */
   readonly tokenEpoch: number
@@ -94,8 +91,8 @@ export interface User {
   /** Absent if the user has none. Needs `FeatureLevel.userLimits`. */
   readonly limits?: UserLimits
   /**
-   * For a restored user: the id of the cluster that salts its passwords, if that is another one.
-   * Needs `FeatureLevel.cuts`.
+   * For a user restored from another cluster: that cluster's id, which salts the passwords. Needs
+   * `FeatureLevel.cuts`.
    */
   readonly saltClusterId?: string
 }
@@ -134,7 +131,7 @@ export function isPrivilege(kind: string): kind is Privilege {
   return (PRIVILEGES as readonly string[]).includes(kind)
 }
 
-/** Returns the form in which maps store it. Users are arrays, so that a thousand of them fit. */
+/** Encodes for the cluster map. Each user is an array, so that a thousand users fit. */
 export function storedAccess({ users, revoked, tls, edits }: ClusterAccess): unknown {
   return {
     users: users.map((user) => [

@@ -10,9 +10,9 @@ const CODES: Readonly<Record<Rights, string>> = Object.freeze({ read: 'r', write
 const BROWSER_PREFIX = `${PREFIX}.${CODES.write}.0`
 
 /**
- * Makes a token for HTTP: what it allows, until when, and a proof that its maker knew the secret.
- * All nodes with this secret accept it, and store nothing about it. The secret cannot be derived
- * from it.
+ * Makes a token for HTTP. It holds its rights, its expiry, and a proof that its maker knew the
+ * secret. All nodes with this secret accept the token, and store nothing about it. The secret
+ * cannot be derived from the token.
  */
 export function makeToken(secret: string, rights: Rights, expiresAtMs: number): string {
   const claims = `${PREFIX}.${CODES[rights]}.${Math.floor(expiresAtMs / 1_000).toString(36)}`
@@ -20,16 +20,16 @@ export function makeToken(secret: string, rights: Rights, expiresAtMs: number): 
 }
 
 /**
- * Makes the token for the cookie of a browser that has logged in with the secret. It also allows
- * the administration of users. A zero before its expiry marks it: `makeToken` never writes one, the
- * proof covers it, and nodes of earlier releases read the token as an ordinary one.
+ * Makes the token for the cookie of a browser that has logged in with the secret. This token also
+ * allows the administration of users. A zero before the expiry marks it: `makeToken` never writes
+ * that zero, the proof covers it, and older nodes read the token as an ordinary token.
  */
 export function makeBrowserToken(secret: string, expiresAtMs: number): string {
   const claims = `${BROWSER_PREFIX}${Math.floor(expiresAtMs / 1_000).toString(36)}`
   return `${claims}.${proofOf(secret, claims)}`
 }
 
-/** Binds a token without a session, which `rightsOf` has accepted for this secret, to one. */
+/** Binds a token to a session. `rightsOf` must have accepted it, and it must have no session. */
 export function withHttpSession(secret: string, token: string, sessionId: string): string {
   const claims = `${token.slice(0, token.lastIndexOf('.'))}.${sessionId}`
   return `${claims}.${proofOf(secret, claims)}`

@@ -6,8 +6,8 @@ import { createHash, scryptSync } from 'node:crypto'
  * other.
  *
  * The salt is made from the cluster's id and the user's name. So every node computes the same hash,
- * and a login costs one scrypt however many passwords the user has. A restored user keeps the
- * id of the cluster that it comes from.
+ * and a login costs one scrypt however many passwords the user has. A restored user's salt keeps
+ * the id of the user's original cluster.
  */
 
 /** 16 MiB of memory for each hash. */

@@ -23,7 +23,7 @@ export interface PermissionList {
   readonly subscribe: readonly Buffer[]
   /** The prefixes of the Redis channels that it may publish to. */
   readonly publish: readonly Buffer[]
-  /** Its permissions that concern no key. */
+  /** The permissions that concern no key. */
   readonly abilities: readonly Ability[]
   /** The keys that it may use outside the default keyspace. Absent if there are none. */
   readonly keyspaces?: readonly KeyspacePermissions[]
@@ -51,10 +51,10 @@ const EVERY = PrefixSet.ALL.prefixes
  * A caller's permissions. Immutable and pure: when its user changes, a session gets new
  * permissions.
  *
- * `read` and `write` concern the default keyspace. A key in another one is judged without its first
- * 18 bytes, by the permissions for that keyspace's id.
+ * `read` and `write` concern the default keyspace. A key in another keyspace is checked without its
+ * 18-byte keyspace prefix, against the permissions for that keyspace's id.
  *
- * `KEY_KINDS` says which grants cover the cluster's own keys.
+ * `KEY_KINDS` says which grants cover the cluster's internal keys.
  */
 export class Permissions {
   static readonly NONE = new Permissions(NOTHING)
@@ -109,7 +109,7 @@ export class Permissions {
     const abilities = grants.flatMap(({ kind }): Ability[] => {
       if (kind === 'files') return ['read-files', 'write-files']
       if (kind === 'backup') {
-        // A cut has all keys.
+        // A backup exposes all keys, so the ability is withheld along with reading.
         return [...(withheld.includes('read') ? [] : [kind]), 'read-files', 'metrics']
       }
       if (kind === 'members') return ['members', 'metrics']
@@ -137,13 +137,13 @@ export class Permissions {
   }
 
   /**
-   * The permissions for the keys of a keyspace, as its users name them. For id 0 and for the root
-   * user, these are the permissions themselves.
+   * The permissions for the keys of a keyspace, without their keyspace prefix. Returns `this` for
+   * id 0 and for the root user.
    */
   inKeyspace(id: number): Permissions {
     if (id === 0 || this.isRoot) return this
     const isNamed = this.keyspaces.some((each) => each.id === id)
-    // Clients can send any id, so only those of grants get an entry.
+    // Clients can send any id, so only ids that appear in grants get a cache entry.
     const name = isNamed ? id : EVERY_KEYSPACE
     this.byKeyspace ??= new Map()
     let known = this.byKeyspace.get(name)
@@ -169,7 +169,7 @@ export class Permissions {
     return this.isRoot || this.covers(true, bytes, from, to)
   }
 
-  /** 'update' is to read and to write the key. */
+  /** 'update' needs both read and write permission. */
   mayUse(use: 'read' | 'write' | 'update', key: Uint8Array, from = 0, to = key.length): boolean {
     if (use !== 'write' && !this.mayRead(key, from, to)) return false
     return use === 'read' || this.mayWrite(key, from, to)
@@ -186,7 +186,7 @@ export class Permissions {
     return new PrefixSet(granted.map((each) => inKeyspace(id, each)))
   }
 
-  /** These permissions without everything that changes something. */
+  /** A copy without the permissions that can change anything. */
   readOnly(): Permissions {
     const { read, subscribe, abilities } = this.list
     const kept = abilities.filter((each) => each === 'read-files' || each === 'metrics')
@@ -195,7 +195,7 @@ export class Permissions {
   }
 
   /**
-   * These permissions for the keys of one keyspace and for channels, and for nothing else.
+   * Narrows these permissions to the keys of one keyspace, and to channels.
    * @param id Undefined for a keyspace that does not exist.
    */
   onlyKeyspace(id: number | undefined): Permissions {
@@ -206,7 +206,7 @@ export class Permissions {
     return Permissions.of({ subscribe, publish, ...keys })
   }
 
-  /** These permissions for the keys and channels with a prefix, and for nothing else. */
+  /** Narrows these permissions to the keys and channels with a prefix. */
   within(prefix: Buffer): Permissions {
     const narrowed = (prefixes: readonly Buffer[]) =>
       new PrefixSet(prefixes).within(prefix).prefixes
@@ -243,7 +243,7 @@ export function neededForKey(
 ): 'prefix' | 'root' | Ability {
   const { grants } = kindOfKey(bytes, from, to)
   if (grants === 'prefix') return grants
-  // Abilities hold only in the default keyspace.
+  // Abilities apply only in the default keyspace.
   if (keyspaceIdOfKey(bytes, from, to) !== 0) return 'root'
   if (grants === 'files') return isWrite ? 'write-files' : 'read-files'
   return grants === 'read-files' && isWrite ? 'root' : grants

@@ -26,9 +26,9 @@ function nameOf(space: string): string {
 
 /**
  * Finds out whether two secrets differ only in white space.
- * @param isOther Whether a text is the other secret, of which only a proof may be known.
+ * @param isOther Tests whether a text is the other secret, which may be known only by a proof.
  * @returns a description of both as `whitespaceIn` gives it; undefined if they are equal or differ
- *   in more.
+ * in more.
  */
 export function whitespaceDifference(
   secret: string,

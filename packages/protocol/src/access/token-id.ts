@@ -5,9 +5,9 @@ import { createHash } from 'node:crypto'
  *
  *     6: the start of SHA-256(owner)    6: random; the first bit is 1 for a session    4: expiry
  *
- * An id thus shows whose it is, and how long its revocation must be kept. Callers can make up ids,
- * but only harm their owner by that. Releases before 0.3.0 wrote 12 random bytes, so their tokens
- * have no owner.
+ * An id thus shows its owner, and how long its revocation must be kept. A caller can make up ids,
+ * but that harms only the owner named in them. Releases before 0.3.0 wrote 12 random bytes, so
+ * their tokens have no owner.
  */
 
 export const TOKEN_RANDOM_BYTES = 12

@@ -6,20 +6,20 @@ import { expiryOfTokenId, isTokenId } from './token-id'
 
 /**
  * Tokens that their holders can restrict, in the manner of macaroons. A token is a chain of links
- * and one proof:
+ * (the claims, then one caveat per restriction) and one proof:
  *
  *     proof₀ = HMAC(key of the cluster, claims)       proofₙ = HMAC(proofₙ₋₁, caveatₙ)
  *
  * Only the last proof is in the token. So a holder can add a caveat, but cannot remove one: that
  * needs an earlier proof. A node computes the chain again, and stores nothing about the token.
  *
- * Rejected: to revoke a user's tokens by their time of issue. That trusts the clock of the issuing
+ * Rejected: revoking a user's tokens by their time of issue. That trusts the clock of the issuing
  * node. A token carries the user's `tokenEpoch` instead, which revocation changes.
  * @see docs/internals/formats/token.md
  */
 
 export const TOKEN_PREFIX = 'cassio2_'
-/** It must fit into a cookie. */
+/** A token must fit into a cookie. */
 export const TOKEN_LENGTH_MAX = 4_000
 /** Ten years. Every token expires, so that its id need not be kept for ever once it is revoked. */
 export const TOKEN_LIFE_MS_MAX = 3_653 * 86_400_000
@@ -32,10 +32,10 @@ export interface TokenClaims {
   /** 32 hexadecimal digits. A narrowed token has the id of the token that it was made from. */
   readonly id: string
   readonly user: string
-  /** See `User`. */
+  /** The user's `tokenEpoch` when the token was issued. */
   readonly tokenEpoch: number
   readonly issuedMs: number
-  /** Without regard to caveats. */
+  /** The token's own expiry. Caveats may end it earlier: see `endOfToken`. */
   readonly expiresAtMs: number
 }
 

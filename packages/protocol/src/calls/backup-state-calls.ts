@@ -1,8 +1,8 @@
 import type { PointGaps, RestoreRecord } from '../cluster/cluster-backups'
 
 /**
- * The control calls by which backups and restores report to the cluster. The leader of the voters
- * serves them. Each may be repeated.
+ * The control calls by which backups and restores report to the cluster. The Raft leader serves
+ * them. Each may be repeated. A point is one backup: the cluster as of one moment.
  *
  * | method         | params          | result          |
  * | -------------- | --------------- | --------------- |
@@ -17,7 +17,7 @@ export type BackupReport =
       readonly to: string
       /** The time of a new point. */
       readonly takenAtMs?: number
-      /** The interval of a schedule. Without it, a known schedule stays. */
+      /** The interval of a schedule. If absent, the recorded schedule is kept. */
       readonly everyMs?: number
       /** What the new point lacks, if anything. It needs `FeatureLevel.backupHealth`. */
       readonly gaps?: PointGaps
@@ -30,19 +30,19 @@ export type BackupReport =
 export type RestoreReport =
   | { readonly action: 'read' }
   | ({
-      /** A run begins a restore, or continues one. */
+      /** A run (one process) begins a restore, or continues an interrupted one. */
       readonly action: 'begin'
       readonly isFull: boolean
-      /** The run of the record that the caller has read; empty if there was none. */
+      /** The `run` of the restore record that the caller last read; empty if there was none. */
       readonly after: string
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
   /** Nodes up to 0.4.0 drop the position. */
   | { readonly action: 'end'; readonly run: string; readonly position?: string }
-  /** Forgets all unfinished restores. A run that still works on one fails at its next report. */
+  /** Forgets all unfinished restores. A run that is still working fails at its next report. */
   | { readonly action: 'cancel' }
 
-/** The restores after the call. */
+/** The cluster's restore records after the call. */
 export interface RestoreAnswer {
   readonly epoch: number
   /** The leader's clock, by which the records' times were taken. */

@@ -1,9 +1,9 @@
 import type { ConsistencyLevel } from '../cluster/consistency-level'
 
 /**
- * The Redis commands that clients of the native protocol may run on one key. Those that read go in
- * the call 'collection-read'. Those that change go in the command 'collection' of the call
- * 'serial', where they have a name and take effect once.
+ * The Redis commands that clients of the native protocol may run on one key. Reads are sent in the
+ * call 'collection-read'. Changes are sent as the command 'collection' of the call 'serial', which
+ * makes them take effect once even if they are repeated.
  */
 export const COLLECTION_READS = Object.freeze([
   ...(['hget', 'hmget', 'hexists', 'hlen', 'lindex', 'lrange', 'llen'] as const),
@@ -17,7 +17,7 @@ export const COLLECTION_CHANGES = Object.freeze([
 export type CollectionRead = (typeof COLLECTION_READS)[number]
 export type CollectionChange = (typeof COLLECTION_CHANGES)[number]
 
-/** One command has at most this many items, so that it runs within a turn. */
+/** One command has at most this many items, so that it runs in one event-loop turn. */
 export const COMMAND_ITEMS_MAX = 10_000
 
 export interface CollectionCommand<Name extends string = string> {
@@ -37,7 +37,7 @@ export interface CollectionReadAnswer {
   readonly reply: Buffer
 }
 
-/** MessagePack needs at most this many bytes for an argument, besides its own. */
+/** MessagePack's largest overhead per argument. */
 const ARGUMENT_BYTES = 5
 
 /** The size of a command's arguments in a call. */

@@ -137,15 +137,14 @@ export interface NodeLoad {
   /** The size of the hints that this node keeps for others. */
   readonly hintBytes: number
   /**
-   * Milliseconds since the last verification of the partition that was verified longest ago, among
-   * those whose repair this node leads. -1 if one was never verified.
+   * The longest time in milliseconds since a partition was verified, among those whose repair this
+   * node leads. -1 if one was never verified.
    */
   readonly unverifiedMs: number
   /** Free bytes on the disk that has the data. */
   readonly freeBytes?: number
   /**
-   * A number on the node's disk that rises while it takes writes. A lower one reveals that the disk
-   * is an old copy.
+   * A counter on the node's disk that rises with writes. A drop reveals an old copy of the disk.
    */
   readonly diskMark?: number
   /** How many bytes of data it has received from other nodes in moves, since it started. */
@@ -158,7 +157,7 @@ export interface NodeLoad {
   readonly files?: FilesLoad
   /** The node's shares of the keyspaces with a quota, except tiny ones; undefined if none. */
   readonly keyspaces?: KeyspaceBytes
-  /** Undefined from nodes without TLS: those of earlier versions, and those that have it off. */
+  /** Undefined from nodes without TLS: earlier versions, or TLS turned off. */
   readonly tls?: TlsStatus
 }
 
@@ -178,13 +177,11 @@ export interface MemberStatus {
   readonly commit?: string
   /** The highest feature level that it supports; undefined until it was reached once. */
   readonly featureLevelMax?: number
-  /**
-   * The answering node's own view of the member; 'unknown' until it has received a message from it.
-   */
+  /** The answering node's view of the member; 'unknown' until the member's first message. */
   readonly state: 'alive' | 'suspected' | 'unknown'
   /** How suspicious the member's silence is, 0 or more; 0 for the answering node itself. */
   readonly phi: number
-  /** Whether the answering node has a connection to it, or has closed that only as idle. */
+  /** Whether the answering node is connected to it, or disconnected only for idleness. */
   readonly connected: boolean
   /** The usual latency of this member in milliseconds; 0 until measured. */
   readonly latencyMs: number
@@ -227,7 +224,7 @@ export interface NodeStatus {
   readonly epoch: number
   /** The cluster's feature level; undefined from nodes before 0.3.0. */
   readonly featureLevel?: number
-  /** The members that hold a higher level back. */
+  /** The members that prevent a higher feature level. */
   readonly featureLevelBlockers?: readonly LevelBlocker[]
   /** How many replicas each key has; with a `scheme`, only those in the home. */
   readonly replicationFactor: number
@@ -236,11 +233,10 @@ export interface NodeStatus {
   /** The state of each datacenter, sorted by name. Absent like `scheme`. */
   readonly datacenters?: readonly DatacenterStatus[]
   /**
-   * The keyspaces; absent while there is only the default one. Only those with a quota have their
-   * `bytes`.
+   * The keyspaces; absent while there is only the default one. `bytes` is set only with a quota.
    */
   readonly keyspaces?: readonly KeyspaceInfo[]
-  /** The cluster has 2 to this power of partitions. */
+  /** The number of partitions is 2 to this power. */
   readonly partitionBits: number
   /** The founding members that this node has not reached; empty once the cluster has formed. */
   readonly missing: readonly string[]
@@ -307,8 +303,8 @@ export interface RepairStatus {
   /** Whether a repair session is running. */
   readonly active: boolean
   /**
-   * How often this node has verified a partition since its start: by comparing only the cells above
-   * the proof, and by comparing all. Undefined from nodes of earlier versions.
+   * Verifications since this node's start: 'partial' ones compare only unproven cells, 'full' ones
+   * all. Undefined from nodes of earlier versions.
    */
   readonly comparisons?: { readonly partial: number; readonly full: number }
   /**
@@ -325,7 +321,7 @@ export interface RepairParams {
   readonly partitions?: readonly number[]
   /** With 'start' and no `partitions`: the numbers of the keyspaces to repair. Default: only 0. */
   readonly keyspaces?: readonly number[]
-  /** With 'start': compare the proven cells too. Nodes of earlier versions always do. */
+  /** With 'start': also compare cells that were proven equal before. Older nodes always do. */
   readonly full?: boolean
 }
 
@@ -380,9 +376,8 @@ export interface ReplicaVote {
   /** How many milliseconds its answer took. */
   readonly latencyMs: number
   /**
-   * The replica knows that all replicas of the partition were equal up to this time, in
-   * milliseconds of stamps. So tombstones up to there may be purged. 0 if there is no such time or
-   * the replica did not answer.
+   * The stamp time up to which this replica knows that all replicas of the partition were equal, so
+   * that tombstones may be purged. 0 if there is none or the replica did not answer.
    */
   readonly provenMs: number
 }
@@ -405,10 +400,7 @@ export interface Explanation {
   readonly winner: string | null
   /** The rule that decided, as a sentence. */
   readonly rule: string
-  /**
-   * If the winner is a tombstone or has expired: whether it may be purged, and what still prevents
-   * that.
-   */
+  /** If the winner is a tombstone or has expired: whether it may be purged, or why not. */
   readonly purge: PurgeState | null
 }
 
@@ -434,13 +426,13 @@ export interface ScanParams extends KeyBounds {
   readonly limit: number
   readonly level: ConsistencyLevel
   readonly keysOnly: boolean
-  /** Asks for only the type and size of all large collections, so that no element is read. */
+  /** Asks for only the type and size of large collections, so that no element is read. */
   readonly omitsLarge?: boolean
   /** Asks for a `PackedScanPage`. Nodes that do not know it answer with a `ScanPage`. */
   readonly packed?: boolean
 }
 
-/** Where a scan continues. When it goes by key, `partition` is 0. */
+/** Where a scan continues. In a scan in key order, `partition` is 0. */
 export interface ScanCursor {
   readonly partition: number
   readonly afterKey?: Buffer
@@ -480,9 +472,7 @@ export interface TouchResult {
 export interface PageParams extends KeyBounds {
   readonly epoch: number
   readonly partitions: readonly number[]
-  /**
-   * Start after this key, in the first partition only; when the scan goes by key, in all of them.
-   */
+  /** Start after this key: in the first partition only, or, in key order, in all partitions. */
   readonly afterKey?: Buffer
   readonly limit: number
   readonly keysOnly: boolean
@@ -506,7 +496,7 @@ export interface PackedPage {
   readonly cells: Buffer
   /**
    * Pairs of u32: a partition that has cells, in rising order, and the offset in `cells` at which
-   * they end. When the scan goes by key, all cells count as partition 0's.
+   * they end. In a scan in key order, all cells count as partition 0's.
    */
   readonly ends: Buffer
   readonly until?: { readonly partition: number; readonly afterKey: Buffer }
@@ -531,9 +521,9 @@ export interface VoteResult {
 
 /** A partition's state of repair, as its leader knows it. */
 export interface VerifiedState {
-  /** Milliseconds since then; -1 if it never happened. */
+  /** Milliseconds since all replicas were last found equal; -1 if they never were. */
   readonly verifiedMs: number
-  /** Why the latest attempt ended without a proof. */
+  /** Why the latest comparison could not prove the replicas equal. */
   readonly blockers: readonly { readonly node: string; readonly reason: string }[]
 }
 
@@ -542,7 +532,7 @@ export const Call = Object.freeze({ id: 0, deadline: 4, rest: 12 })
 /** RESULT and FAULT: u32 id, MessagePack. */
 export const Reply = Object.freeze({ id: 0, rest: 4 })
 
-/** @param epoch That of the client's map, if the call has the id of a keyspace. */
+/** @param epoch The epoch of the client's map, if the call contains a keyspace id. */
 export function encodeCall(
   id: number,
   deadline: number,

@@ -1,7 +1,8 @@
 import type { Keyspace } from '../cluster/keyspace'
 
 /**
- * The control calls for a cut: the pinned stores of all nodes at one moment. A client may send its
+ * The control calls for a cut: a snapshot of the nodes' stores at one moment, which a backup reads.
+ * Each node briefly holds its writes, and pins its tables and memtables. A client may send its
  * calls to any node.
  *
  * | method      | params          | result                                        |
@@ -24,15 +25,15 @@ export type CutMethod =
   | 'tombstone-hold'
 
 export interface CutParams {
-  /** The `next` of an earlier cut, to get an increment. */
+  /** The `next` of an earlier cut, to get an incremental backup (an increment). */
   readonly since?: Buffer | undefined
   /** The repository for whose next increment the cluster keeps its tombstones. */
   readonly to?: string | undefined
-  /** Says that the client reads `CutAnswer.keyspaces`. Its backup would lack them otherwise. */
+  /** Says that the client reads `CutAnswer.keyspaces`. Otherwise its backup would lack them. */
   readonly readsKeyspaces?: boolean | undefined
   /**
    * Leaves out the keyspaces that lack a quorum, except for keyspace 0 and those with these names.
-   * Without it, or below `FeatureLevel.backupHealth`, such a keyspace fails the cut.
+   * If absent, or below `FeatureLevel.backupHealth`, such a keyspace fails the cut.
    */
   readonly needsOnly?: readonly string[] | undefined
 }
@@ -45,15 +46,15 @@ export interface CutAnswer {
   readonly takenAtMs: number
   /** `storedAccess` as MessagePack; absent without users. */
   readonly access?: Buffer
-  /** The longest time for which a node that counts has held its writes. */
+  /** The longest time for which one of `nodes` held its writes. */
   readonly heldMs: number
   /** The ids of all members. Nodes up to 0.4.0 do not send them. */
   readonly members?: readonly string[]
-  /** The nodes that count. */
+  /** The nodes that were all holding their writes at the moment of the cut. */
   readonly nodes: readonly CutNode[]
-  /** Which of them must be read for each partition of keyspace 0: see `encodeReadGroups`. */
+  /** Which of `nodes` must be read for each partition of keyspace 0: see `encodeReadGroups`. */
   readonly groups: Buffer
-  /** An increment has the cells with later stamps. -1 in a full cut. */
+  /** An increment has only the cells with stamps above this time. -1 in a full cut. */
   readonly aboveMs: number
   /** Why the cut is a full one in spite of `since`. */
   readonly fullBecause?: string
@@ -62,16 +63,16 @@ export interface CutAnswer {
   readonly keyspaces?: readonly CutKeyspace[]
   /** The keyspaces that `needsOnly` has left out, without dropped ones. Absent if none. */
   readonly lacking?: readonly Keyspace[]
-  /** Set if most voters have not answered. They may have created keyspaces that the cut lacks. */
+  /** Set if no majority of voters answered. The cut may then lack newly created keyspaces. */
   readonly lacksVoters?: true
 }
 
-/** A keyspace of a cut. Of a dropped one only the records of transactions are needed. */
+/** A keyspace of a cut. From a dropped keyspace, only transaction records are needed. */
 export interface CutKeyspace {
   readonly keyspace: Keyspace
   /** Like `CutAnswer.aboveMs`. An increment may have -1 here, and then has the whole keyspace. */
   readonly aboveMs: number
-  /** Like `CutAnswer.groups`; or the number of an earlier keyspace with the same ones. */
+  /** Like `CutAnswer.groups`; or the number of an earlier keyspace with the same groups. */
   readonly groups: Buffer | number
 }
 
@@ -84,12 +85,12 @@ export interface CutNode {
 
 /** The cells that a reader wants of each partition. */
 export interface CutSelection {
-  /** Whether it wants the records of transactions, or all other cells. */
+  /** True for only the records of transactions; false for all other cells. */
   readonly records: boolean
   readonly aboveMs: number
   /** The keyspace to which the partitions belong. Absent for keyspace 0. */
   readonly keyspaceId?: number | undefined
-  /** It includes the 18 bytes of a keyspace. */
+  /** Includes the 18-byte keyspace prefix. */
   readonly prefix?: Buffer | undefined
   /** Leaves out the `HIDDEN_KEYS` of the keyspace. */
   readonly withoutHidden?: boolean | undefined
@@ -105,7 +106,7 @@ export interface CutPageParams extends CutSelection {
   readonly partitions: readonly number[]
   /** Start after this key, in the first partition only. */
   readonly afterKey?: Buffer | undefined
-  /** The page has no more, unless a single cell is larger. At most 1 MiB. */
+  /** The page's size limit, which a single cell may exceed. At most 1 MiB. */
   readonly bytesMax: number
 }
 
@@ -118,7 +119,7 @@ export interface CutKeepParams {
 /** A pin ends after this time without a call. */
 export const PIN_IDLE_MS = 60_000
 
-/** A reader has every acknowledged write of a partition once it has read enough of each group. */
+/** A reader has all acknowledged writes of a partition after reading `needed` nodes per group. */
 export interface ReadGroup {
   /** Indexes into `CutAnswer.nodes`. */
   readonly nodes: readonly number[]

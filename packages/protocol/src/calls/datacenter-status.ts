@@ -13,8 +13,8 @@ export interface DatacenterStatus {
   /** How many of them answer. */
   readonly membersAlive: number
   /**
-   * The partitions of all keyspaces for which it counts, by its own replicas: all of them are live,
-   * a majority is, or none is. While it is being filled, it counts for only some partitions.
+   * The partitions of all keyspaces that it serves, by how many of its replicas are live: all, a
+   * majority, or fewer. While it is being filled, it serves only some partitions.
    */
   readonly partitions: {
     readonly whole: number

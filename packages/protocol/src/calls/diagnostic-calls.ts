@@ -22,8 +22,8 @@ export interface LogLevelAnswer {
 }
 
 /**
- * The call `profile`. A caller starts a profile, and then reads again and again: first to show that
- * it still waits, then to get the pages. At last it ends the profile, which it may also do early.
+ * The call `profile`. A caller starts a profile, and then reads repeatedly: first to show that it
+ * is still waiting, then to get the pages. Finally it ends the profile, which it may do early.
  */
 export type ProfileParams =
   | { readonly do: 'start'; readonly durationMs: number }

@@ -6,13 +6,13 @@ import type { ConsistencyLevel } from '../cluster/consistency-level'
  * | method         | params            | result                                             |
  * | -------------- | ----------------- | -------------------------------------------------- |
  * | keyspaces      | `KeyspacesParams` | `KeyspaceList` for 'list', else `KeyspaceAnswer`   |
- * | keyspace-edit  | `edit`, `editId`  | `{ epoch, keyspace }`; to the leader of the voters |
- * | has-keyspaces  | `{ epoch }`       | whether the node serves that map's; node to node   |
+ * | keyspace-edit  | `edit`, `editId`  | `{ epoch, keyspace }`; to the Raft leader          |
+ * | has-keyspaces  | `{ epoch }`       | whether the node serves that map's keyspaces; node to node |
  * | keyspace-sizes | none              | `KeyspaceBytes`; node to node                      |
  */
 export type KeyspaceMethod = 'keyspaces' | 'keyspace-edit' | 'has-keyspaces' | 'keyspace-sizes'
 
-/** The settings of a keyspace. A change keeps those that it does not name; `null` removes one. */
+/** The settings of a keyspace. A change keeps omitted settings; `null` removes one. */
 export interface KeyspaceSettings {
   /**
    * How many replicas each key has. With several datacenters it applies to each one that the
@@ -56,7 +56,7 @@ export interface KeyspaceInfo {
   readonly replicationFactor: number
   /** The replicas by datacenter; null while the cluster does not tell datacenters apart. */
   readonly factors: Readonly<Record<string, number>> | null
-  /** The factors that it had in lost datacenters, and gets back with their nodes. Often absent. */
+  /** Its former factors in lost datacenters, restored when their nodes return. Often absent. */
   readonly lostFactors?: Readonly<Record<string, number>>
   /** The datacenters that are its home; null like `factors`. */
   readonly home: readonly string[] | null
@@ -93,7 +93,7 @@ export interface KeyspaceAnswer {
 }
 
 /**
- * One node's shares of the sizes of keyspaces, as `ID=BYTES` with spaces between them. Shares of 0
- * are left out. Heartbeats carry it, and as arrays it would cost an idle node a tenth more time.
+ * One node's shares of the keyspaces' sizes, as `ID=BYTES` with spaces between them, without shares
+ * of 0. Heartbeats carry it, and arrays instead of text would cost an idle node a tenth more time.
  */
 export type KeyspaceBytes = string

@@ -6,18 +6,19 @@ import type { GivenValue } from '../values/value'
  * The control calls of leases. Clients never write the hidden keys of leases: the node does, after
  * it has checked the caller's permission for the lease's name and for each of its keys.
  *
- * | method        | params             | result            |
- * | ------------- | ------------------ | ----------------- |
- * | lease-take    | `LeaseTakeParams`  | `LeaseTakeAnswer` |
- * | lease-beat    | `LeaseSessionParams`   | null              |
- * | lease-write   | `LeaseWriteParams` | `LeaseWriteAnswer` |
- * | lease-release | `LeaseSessionParams`   | null              |
- * | leases        | `LeasesParams`     | `LeasesAnswer`    |
+ * | method        | params               | result             |
+ * | ------------- | -------------------- | ------------------ |
+ * | lease-take    | `LeaseTakeParams`    | `LeaseTakeAnswer`  |
+ * | lease-beat    | `LeaseSessionParams` | null               |
+ * | lease-write   | `LeaseWriteParams`   | `LeaseWriteAnswer` |
+ * | lease-release | `LeaseSessionParams` | null               |
+ * | leases        | `LeasesParams`       | `LeasesAnswer`     |
  *
  * A heartbeat or a write of a session that has ended fails with CASSIO_FENCED.
  *
- * Outside keyspace 0 each call also has `keyspace`, the keyspace's id. Keys then have its 18 bytes,
- * and names do not. Writes and releases may have `level`, that of the client's plain requests.
+ * Outside keyspace 0 each call also has `keyspace`, the keyspace's id. Keys then have the keyspace
+ * prefix, but lease names do not. Writes and releases may have `level`, the consistency level of
+ * the client's plain requests.
  */
 export type LeaseMethod = 'lease-take' | 'lease-beat' | 'lease-write' | 'lease-release' | 'leases'
 
@@ -30,12 +31,9 @@ export const LEASE_NAME_BYTES_MAX = 512
 export const LEASE_KEYS_MAX = 10_000
 /** One call writes at most this many keys, so that it ends well within its deadline. */
 export const LEASE_WRITES_MAX = 250
-/**
- * A node works on a heartbeat or a write for at most this long after it has read the lease's
- * record.
- */
+/** A node spends at most this long on a heartbeat or write after reading the lease's record. */
 export const LEASE_CALL_MS_MAX = 5_000
-/** The ids of all sessions of one holder agree in this many digits at their beginning. */
+/** The length of the prefix that all session ids of one holder share. */
 export const LEASE_HOLDER_DIGITS = 16
 
 export interface LeaseTakeParams {
@@ -65,16 +63,16 @@ export interface LeaseWriteParams extends LeaseSessionParams {
     readonly value: GivenValue | null
     /** The client repeats a write of an earlier session. It needs `firstFence`. */
     readonly isRewrite?: boolean
-    /** An earlier session has stored this write. If the key still has its value, that stays. */
+    /** An earlier session has stored this write. If the key still has that value, it is kept. */
     readonly wasStored?: boolean
   }[]
   /**
-   * The fence of the holder's first session, if the lease has taken itself again. Writes then leave
+   * The fence of the holder's first session, if the lease was retaken. Writes then do not replace
    * the values of other holders (`FenceRules.isOfAnother`). Nodes of 0.2.0 ignore it.
    */
   readonly firstFence?: Moment
   /**
-   * Deleted keys of which no write can be in flight any more. The record drops them,
+   * Deleted keys for which no write can be in flight any more. The lease's record drops them,
    * unless it has seen a higher `sequence`.
    */
   readonly forget?: { readonly sequence: number; readonly keys: readonly Buffer[] }
@@ -114,7 +112,7 @@ export interface LeasesAnswer {
   readonly isMore: boolean
 }
 
-/** @returns why this is no name of a lease; undefined if it is one. */
+/** @returns why this is not a valid lease name; undefined if it is valid. */
 export function leaseNameFault(name: unknown): string | undefined {
   if (typeof name !== 'string') return 'the name of a lease must be text'
   const bytes = Buffer.byteLength(name)
@@ -125,7 +123,7 @@ export function leaseNameFault(name: unknown): string | undefined {
   return 'the name of a lease must not contain control characters or lone surrogates'
 }
 
-/** Returns the error of a lease that cannot take itself again, because its name is held. */
+/** The error for a lease that cannot be retaken, because another holder has its name. */
 export function leaseHeldError(name: string): CassioError {
   const message = `another program holds the lease ${JSON.stringify(name)}`
   const advice = 'Stop one of the programs, or give each a name of its own.'

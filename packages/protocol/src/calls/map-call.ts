@@ -11,14 +11,14 @@ export interface MapParams {
   readonly knowsDatacenters?: boolean
   /** The caller's datacenter, followed by those that it may fail over to. */
   readonly datacenters?: readonly string[]
-  /** The node first asks the voters' leader for the latest epoch, and waits briefly for it. */
+  /** The node first asks the Raft leader for the latest epoch, and waits briefly for that map. */
   readonly wantsLatest?: boolean
 }
 
 export interface FullMapAnswer extends Pick<ClusterMap, 'scheme' | 'keyspaces'> {
   /** Format 1, with all members. */
   readonly map: Buffer
-  /** The table of the caller's datacenter, and those of the others unless they are very large. */
+  /** The placement table of the caller's datacenter, and the others' unless they are very large. */
   readonly tables?: ClusterMap['tables']
   /** The datacenter of the node that answers. */
   readonly datacenter: string

@@ -1,6 +1,7 @@
 /**
- * Calls between replicas that compare their data. They are control calls, so their parameters and
- * results are MessagePack. `docs/internals/repair.md` explains the protocol.
+ * Control calls between replicas that compare their data. `docs/internals/repair.md` explains the
+ * protocol. A comparison covers the cells with stamps up to a cutoff. If it succeeds, the partition
+ * is proven up to that time, the proof: all replicas have its newest cells up to there.
  *
  * | method          | params               | result               |
  * | --------------- | -------------------- | -------------------- |
@@ -46,27 +47,19 @@ export type RepairMethod =
   | 'repair-copy'
 
 interface RepairCall {
-  /**
-   * The epoch of the sender's cluster map. A node with another one refuses with CASSIO_STALE_MAP.
-   */
+  /** The epoch of the sender's map. A node at another epoch refuses with CASSIO_STALE_MAP. */
   readonly epoch: number
 }
 
-/**
- * Raises the repair cutoffs of partitions: they refuse writes and hints with stamps up to
- * `cutoffMs`.
- */
+/** Raises the partitions' repair cutoffs: writes and hints up to `cutoffMs` are then refused. */
 export interface RepairBegin extends RepairCall {
   readonly partitions: readonly number[]
-  /**
-   * In milliseconds of stamps. 0 raises no cutoff: some replica does not take part, so nothing can
-   * be proven.
-   */
+  /** A stamp time. 0 raises no cutoff: some replica is absent, so nothing can be proven. */
   readonly cutoffMs: number
 }
 
 export interface RepairBegun {
-  /** The node's generation. Cutoffs that are not durable yet are lost when it restarts. */
+  /** The node's generation, which reveals a restart. A restart loses cutoffs not yet durable. */
   readonly generation: number
   /** The time up to which each partition is proven, as far as this node knows. */
   readonly provenMs: readonly number[]
@@ -75,18 +68,15 @@ export interface RepairBegun {
    * know `repair-page`.
    */
   readonly fullDue?: readonly number[]
-  /** The damaged partitions of which this node offers the cells that it can still read. */
+  /** The damaged partitions from which this node offers the cells that it can still read. */
   readonly salvaged?: readonly number[]
 }
 
 /** Which cells a comparison includes, and which of them count as dead. */
 interface RepairLimits {
-  /** In milliseconds of stamps. Newer cells are left out. */
+  /** A stamp time. Newer cells are left out. */
   readonly cutoffMs: number
-  /**
-   * The time by which expiry is decided, if it is not `cutoffMs` because stamps are ahead of the
-   * clocks.
-   */
+  /** The time for judging expiry. Default `cutoffMs`; given when stamps are ahead of the clocks. */
   readonly judgedMs?: number
 }
 
@@ -116,7 +106,7 @@ export interface RepairPage extends RepairDigests {
   readonly scope: 'full' | 'partial' | 'later'
   /** In the first partition, only keys above this one. */
   readonly afterKey?: Buffer
-  /** One bit for each leaf of each partition: list the keys of these leaves, and hash nothing. */
+  /** One bit per leaf of each partition. If given, list these leaves' keys instead of hashing. */
   readonly listedLeaves?: readonly Buffer[]
   /** Cover the cells that can still be read: see `RepairBegun.salvaged`. Only with 'partial'. */
   readonly isSalvage?: boolean
@@ -124,9 +114,9 @@ export interface RepairPage extends RepairDigests {
 
 export interface RepairPaged {
   /**
-   * One for each of the first partitions, and at least one. `leaves` has 9 bytes for each leaf that
-   * is not zero: u8 number, two u32 sums. `entries` are as in `RepairListed`, for the keys with a
-   * cell above the cutoff, or for those of the listed leaves.
+   * One part for each of the first partitions, and at least one. `leaves` has 9 bytes for each leaf
+   * that is not zero: u8 number, two u32 sums. `entries` are as in `RepairListed`, for the keys
+   * with a cell above the cutoff, or for the keys of `listedLeaves`.
    */
   readonly parts: readonly { readonly leaves: Buffer; readonly entries: Buffer }[]
   /** Present if the last part covers its partition only up to this key, inclusive. */
@@ -167,8 +157,7 @@ export interface RepairFetch extends RepairCall {
 
 export interface RepairCells {
   /**
-   * The encoded cells. Keys without a cell are left out, and so are the last ones if there is no
-   * space.
+   * The encoded cells. Keys without a cell are left out, as are the last keys if space runs out.
    */
   readonly cells: readonly Buffer[]
   /** How many of the keys were looked up. */
@@ -182,37 +171,37 @@ export interface RepairApply extends RepairCall {
 
 /** Like `RepairApply`, for proven cells that a full comparison has found missing. */
 export interface RepairRestore extends RepairApply {
-  /** The proof that the comparison knows. A node with a later one refuses. */
+  /** The proof that the comparison relied on. A node with a later proof refuses. */
   readonly provenMs: number
 }
 
-/** Asks a replica to give its cells of some keys to other replicas. */
+/** Asks a replica to send its cells for some keys to other replicas. */
 export interface RepairSend extends RepairFetch {
-  /** Seats, in any datacenters. */
+  /** The seats (member numbers) of the target replicas, in any datacenters. */
   readonly to: readonly number[]
 }
 
 export interface RepairSent {
   /** How many of the keys were dealt with. */
   readonly looked: number
-  /** How many cells were given, and their size. A cell counts once for each replica. */
+  /** How many cells were sent, and their size. A cell counts once for each replica. */
   readonly cells: number
   readonly bytes: number
 }
 
-/** Gives cells to replicas in the receiver's datacenter. It answers when all of them have them. */
+/** Asks a node to pass cells on within its datacenter. It answers when all targets have them. */
 export interface RepairRelay extends RepairApply {
-  /** Seats. */
+  /** The seats (member numbers) of the target replicas. */
   readonly to: readonly number[]
   /** Whether the cells come from another datacenter. */
   readonly isRemote: boolean
 }
 
-/** Like the call `page`, from a joining node in another datacenter. It gets only decided cells. */
+/** Like `page`, for a joining node in another datacenter, without undecided Paxos proposals. */
 export interface RepairCopy extends RepairCall {
   readonly partitions: readonly number[]
   readonly afterKey?: Buffer | undefined
-  /** The most cells in the page, and their size unless a single one is larger. */
+  /** The page's limits in cells and in bytes. A single cell may exceed `bytesMax`. */
   readonly limit: number
   readonly bytesMax: number
 }
@@ -226,10 +215,7 @@ export interface RepairApplied {
 export interface RepairPrepare extends RepairCall {
   readonly partitions: readonly number[]
   readonly cutoffMs: number
-  /**
-   * The generation that `repair-begin` returned. A node that has restarted since has lost its
-   * cutoffs.
-   */
+  /** From `repair-begin`. A node that has restarted since has lost its cutoffs. */
   readonly generation: number
 }
 
@@ -237,20 +223,20 @@ export interface RepairPrepared {
   readonly prepared: boolean
 }
 
-/** Reports that all replicas are equal up to `cutoffMs`, and prepared. */
+/** Reports that all replicas are equal up to `cutoffMs`, and have done `repair-prepare`. */
 export interface RepairCommit extends RepairCall {
   readonly partitions: readonly number[]
   readonly cutoffMs: number
-  /** Those of the partitions that were compared only above their proof. Default: none. */
+  /** The partitions that were compared only above their proof. Default: none. */
   readonly partial?: readonly number[]
 }
 
-/** Tells the leader of these partitions that one of their replicas misses something. */
+/** Tells the repair leader of these partitions that one of their replicas lacks data. */
 export interface RepairMark extends RepairCall {
   readonly partitions: readonly number[]
 }
 
-/** A replica's promise to accept nothing older than a ballot for a key. */
+/** A replica's Paxos promise to accept nothing older than a ballot for a key. */
 export interface KeyPromise {
   readonly partition: number
   readonly key: Buffer
@@ -277,9 +263,7 @@ export interface RepairPromise extends RepairCall {
   readonly promises: readonly KeyPromise[]
 }
 
-/**
- * Asks for the roots of partitions over their newest cells at this moment, in memory and in tables.
- */
+/** Asks for each partition's digest root over its current cells, in memory and in tables. */
 export interface RepairSums extends RepairCall {
   /** In rising order. */
   readonly partitions: readonly number[]

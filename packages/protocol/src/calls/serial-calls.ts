@@ -12,14 +12,11 @@ export interface SerialCondition {
   readonly isThere?: boolean
   /** The stamp that the key's last change must have. */
   readonly stamp?: StampText
-  /**
-   * The writer's fencing token. The write fails with an error if the key was written with a higher
-   * one.
-   */
+  /** The writer's fencing token. The write fails if the key was written with a higher token. */
   readonly fence?: Moment
   /**
-   * The value must not belong to a lease. These are the sessions that list the key: see `isLeased`.
-   * Nodes below `FeatureLevel.leaseOwners` ignore it.
+   * The value must not belong to a lease. These are the fences of the lease sessions that list the
+   * key: see `isLeased`. Nodes below `FeatureLevel.leaseOwners` ignore it.
    */
   readonly unlessLeased?: readonly Moment[]
 }
@@ -37,13 +34,13 @@ export type SerialCommand =
   | { readonly do: 'del'; readonly when?: SerialCondition }
   | ({ readonly do: 'increment' } & Pick<CounterTerms, 'by' | 'kind'>)
   /**
-   * Like 'increment', with bounds or an expiry. Nodes of earlier releases would ignore those, so it
-   * has a name that they do not know; they refuse it with `MALFORMED_COMMAND`.
+   * Like 'increment', with bounds or an expiry. Older nodes would ignore those fields, so this is a
+   * separate command, which they refuse with `MALFORMED_COMMAND`.
    */
   | ({ readonly do: 'count'; readonly ttlMs?: number | undefined } & CounterTerms)
   /**
-   * Changes the line of a lock. `edit` is a `LineEdit`, encoded like a value. Nodes of earlier
-   * releases refuse it with `MALFORMED_COMMAND`.
+   * Edits a lock's queue of holders and waiters. `edit` is a `LineEdit`, encoded like a value.
+   * Nodes of earlier releases refuse it with `MALFORMED_COMMAND`.
    */
   | { readonly do: 'line'; readonly edit: Buffer }
   /**
@@ -62,7 +59,7 @@ export type SerialCommand =
   | ({ readonly do: 'collection' } & CollectionCommand<CollectionChange>)
   /** Like 'get', with a condition and without the value. It needs `FeatureLevel.leaseOwners`. */
   | { readonly do: 'check'; readonly when: Pick<SerialCondition, 'unlessLeased'> }
-  /** Asks what became of an earlier operation. If that has not been done yet, it never will be. */
+  /** Asks what became of an earlier operation. If it has not taken effect, it never will. */
   | { readonly do: 'outcome'; readonly token: StampText }
 
 /** The size of the value or the items that a command brings. */
@@ -78,7 +75,7 @@ export const MALFORMED_COMMAND = 'the request about a key is malformed'
 export interface SerialParams {
   readonly key: Buffer
   readonly command: SerialCommand
-  /** The operation's name. Its first 8 bytes are a time before its first attempt. */
+  /** The operation's unique id. Its first 8 bytes are a time before its first attempt. */
   readonly token: StampText
   /** Whether an earlier attempt may have been carried out. */
   readonly isRepeat?: boolean
@@ -89,11 +86,11 @@ export interface PassTimeParams {
   readonly ms: number
 }
 
-/** The client calls again until the time has passed and the nodes are settled. */
+/** The client calls again until `stampTimeMs` exceeds `ms` and `isSettled` is true. */
 export interface PassTimeAnswer {
-  /** No live member gives an earlier stamp any more. */
+  /** No live member assigns stamps below this time any more. */
   readonly stampTimeMs: number
-  /** False while a node refuses writes because it has not seen that the others have moved, too. */
+  /** False while a node refuses writes, not having seen the other nodes' clocks advance too. */
   readonly isSettled: boolean
 }
 
@@ -139,7 +136,7 @@ export interface SerialAnswer {
    * large to be kept.
    */
   readonly reply?: Buffer
-  /** After joining a line: it is known to consist of the new entry alone. */
+  /** After a 'line' edit that joins: true if the line is known to have only the new entry. */
   readonly isAlone?: boolean
   /**
    * The answer to the command 'outcome': what became of the earlier operation. Absent means 'done'.

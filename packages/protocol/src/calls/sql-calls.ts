@@ -86,8 +86,8 @@ export interface SqlSubscribeParams extends SqlStatement, SqlTerms {
   /** Leaves the rows out of the first event. */
   readonly skipsRows?: boolean | undefined
   /**
-   * If a new schema gives the query other columns, the subscription keeps its first ones, and ends
-   * if one of them is gone. Without this it gets 'rows' again.
+   * If a new schema changes the query's columns, the subscription keeps its original columns, and
+   * ends if one of them is gone. Otherwise it gets a new 'rows' event.
    */
   readonly keepsColumns?: boolean | undefined
 }
@@ -120,7 +120,7 @@ export type SqlEvent =
       /** The last change that these rows include; 0 for none. */
       readonly changeId: number
     })
-  /** Changes that belong together: after all of them, the rows are a result of the query. */
+  /** A batch of changes. After all of them, the rows are a consistent result of the query. */
   | { readonly type: 'changes'; readonly changes: readonly SqlChange[] }
   /** The last event. */
   | { readonly type: 'error'; readonly error: WireError }

@@ -38,7 +38,7 @@ export function isSqlMethod(method: string): method is SqlMethod {
 }
 
 export interface SqlChangesParams {
-  /** The client chooses it. */
+  /** The feed's id, which the client chooses. */
   readonly feed: string
   /** How many answers the client has had. 0 opens the feed, and is answered immediately. */
   readonly answered: number
@@ -62,13 +62,13 @@ export interface SqlFeedTarget {
 export type SqlFeedSubscription = Required<SqlFeedTarget> & SqlSubscribeParams
 
 /**
- * An answer or event that the view's thread has encoded, so that the node's event loop only copies
- * it: MessagePack of its head, then of lists of its rows. A single MessagePack value could exceed
- * `ELEMENTS_MAX`.
+ * An answer or event, encoded by the view's thread so that the node's event loop only copies it.
+ * The first buffer is the MessagePack of everything but the rows; the others hold lists of rows.
+ * One MessagePack value for all could exceed `ELEMENTS_MAX`.
  */
 export type PackedSql = readonly Buffer[]
 
-/** It must fit into a frame. */
+/** A packed answer must fit into a frame. */
 const PACKED_BYTES_MAX = 15 * 1024 * 1024
 const PART_VALUES_MAX = 100_000
 

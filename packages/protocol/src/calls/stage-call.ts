@@ -1,6 +1,6 @@
 import type { StampText } from '../cells/serial-record'
 
-/** A page of the call 'stage' has at most this many items. The node serves nothing meanwhile. */
+/** The most items in a page of the call 'stage'. Adding a page blocks the node's event loop. */
 export const STAGED_ITEMS_MAX = 10_000
 
 /**
@@ -12,7 +12,7 @@ export type StageParams = { readonly key: Buffer; readonly id: Buffer } & StageS
 export type StageStep =
   | {
       readonly do: 'append'
-      /** From 0. */
+      /** The page's number, from 0. */
       readonly number: number
       /** A value of the kind `dataType`. */
       readonly page: Buffer
@@ -21,7 +21,7 @@ export type StageStep =
       readonly do: 'commit'
       /** How many pages were added. */
       readonly pages: number
-      /** From the answer to a page. By it a repeated request knows that it has succeeded. */
+      /** From the answer to 'append'. It lets a repeated commit recognise that it has succeeded. */
       readonly generation: Buffer
       readonly expiresAtMs?: number
       readonly ttlMs?: number

@@ -1,10 +1,7 @@
 /** The requests and data of a node. Counts are since its start. */
 export interface NodeTraffic {
   readonly uptimeMs: number
-  /**
-   * Operations that the node has coordinated. A Redis command for several keys may count once for
-   * each.
-   */
+  /** Operations that the node has coordinated. A multi-key Redis command may count once per key. */
   readonly requests: number
   readonly reads: number
   /** Includes atomic operations and transactions. */

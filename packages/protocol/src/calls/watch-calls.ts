@@ -1,6 +1,6 @@
 /**
- * Whose writes a watch promises: with 'QUORUM' all that the home has acknowledged, with
- * 'LOCAL_QUORUM' those that the caller's datacenter has.
+ * Which writes a watch reports: with 'QUORUM' all that the home datacenter has acknowledged, with
+ * 'LOCAL_QUORUM' all that the caller's datacenter has.
  */
 export type WatchConsistency = 'QUORUM' | 'LOCAL_QUORUM'
 
@@ -29,8 +29,8 @@ export interface PrefixesFilter {
 }
 
 /**
- * Selects keys that expire. Node to node only: one of the key's replicas reports it, as a cell
- * without a value. Nodes of earlier releases refuse this filter.
+ * Selects keys as they expire. Node to node only: one of the key's replicas reports the expiry, as
+ * a cell without a value. Nodes of earlier releases refuse this filter.
  */
 export interface ExpiryFilter {
   readonly expired: true
@@ -39,7 +39,7 @@ export interface ExpiryFilter {
 /**
  * The call 'watch', from a client: returns the next changes as soon as there are some, or nothing
  * after `waitMs`. Any node accepts it. The node that was asked last keeps the state of the watch
- * `id` for a while; others find everything they need in `place`.
+ * `id` for a while; other nodes find everything they need in the cursor `place`.
  */
 export interface WatchParams {
   /** Chosen by the client, 32 hexadecimal digits. */
@@ -61,21 +61,17 @@ export interface WatchAnswer {
   /** Set if changes may be missing before or among these: the reason. */
   readonly gap?: string
   /**
-   * The new versions, including tombstones, one after the other. Those of the same key are sorted
-   * by stamp.
+   * The new versions, including tombstones, concatenated. Each key's versions are in stamp order.
    */
   readonly cells: Buffer
-  /**
-   * One byte for each cell: `ChangeMark.valueless` if its value was overwritten before it could be
-   * sent.
-   */
+  /** One byte per cell: `ChangeMark.valueless` if the value was overwritten before being sent. */
   readonly marks: Buffer
   /**
    * When this answer was made, every write that had been acknowledged longer ago than this was in
    * it, in an earlier answer, or behind a gap. Absent: unknown, as with nodes of earlier releases.
    */
   readonly staleMs?: number
-  /** How long the node has held the question. */
+  /** How long the node has held the request. */
   readonly waitedMs?: number
   /** The time by the nodes' clocks, for judging expiry. Nodes of earlier releases send none. */
   readonly wallMs?: number
@@ -114,25 +110,25 @@ export interface ChangesParams {
   readonly from?: ChangesCursor
   readonly waitMs: number
   /**
-   * The name for the journal, if this call begins it: 16 hexadecimal digits. A caller proposes a
-   * name to each node only once, so no node has two journals with the same name.
+   * The name for the node's journal of changes, if this call creates it: 16 hexadecimal digits. A
+   * caller proposes a name to each node only once, so no node has two journals with the same name.
    */
   readonly name?: string
 }
 
 /**
- * The call 'poll', node to node, from feature level 2 on: many calls 'changes' in one. The node
- * keeps each question until it is answered, returned or withdrawn. It answers as soon as one has
- * changes, after `waitMs`, or when the next poll comes.
+ * The call 'poll', node to node, from feature level 2 on: many 'changes' calls, or questions, in
+ * one. The node keeps each question until it is answered, returned or withdrawn. The node answers
+ * as soon as a question has changes, after `waitMs`, or when the next poll comes.
  */
 export interface PollParams {
   /** The caller's id. */
   readonly follower: string
-  /** Chosen by the caller. A new session ends the one before, with all its questions. */
+  /** Chosen by the caller. A new session ends the previous session and all its questions. */
   readonly session: string
   /** Counts the polls of the session from 0. A poll is refused if one before it is missing. */
   readonly number: number
-  /** Only the new ones. */
+  /** Only the questions that the node does not have yet. */
   readonly questions: readonly PollQuestion[]
   /** The ids of questions that no longer matter. */
   readonly withdrawn: readonly number[]
@@ -144,7 +140,7 @@ export interface PollQuestion extends Omit<ChangesParams, 'waitMs'> {
   readonly id: number
 }
 
-/** The questions that it does not name had no changes when it was made. */
+/** Questions that this answer does not name had no changes when it was made. */
 export interface PollAnswer extends Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'> {
   readonly answers: readonly (ChangesAnswer & { readonly id: number })[]
   /** The ids of questions that must be sent again, usually because this answer is full. */
@@ -153,12 +149,9 @@ export interface PollAnswer extends Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'> {
   readonly wallMs: number
 }
 
-/** A position in the list of latest changes that a node keeps. */
+/** A position in a node's journal, the list of its latest changes. */
 export interface ChangesCursor {
-  /**
-   * Identifies the list. A node begins a new one when it starts, and knows nothing of earlier
-   * changes.
-   */
+  /** Identifies the journal. A restarted node begins a new journal, without earlier changes. */
   readonly journal: string
   readonly number: number
 }
@@ -178,7 +171,7 @@ export interface ChangesAnswer {
   readonly rounds?: Buffer | undefined
   /** The epoch of the node's cluster map. Earlier releases send none. */
   readonly epoch?: number | undefined
-  /** The last epoch in which a row of that map has changed. Releases up to 0.4.0 send none. */
+  /** The last epoch that changed any partition's replicas or move. Absent up to release 0.4.0. */
   readonly rowsEpoch?: number | undefined
   /** How long the node has held the question, and its wall clock. Earlier releases send neither. */
   readonly waitedMs?: number
@@ -186,28 +179,25 @@ export interface ChangesAnswer {
 }
 
 export const ChangeMark = Object.freeze({
-  /**
-   * The change may be old: it was kept for this node while it was down, or written again without a
-   * change.
-   */
+  /** The change may be old: it was kept for this node while it was down, or rewritten as it was. */
   late: 1,
   /** The value is large and was left out. */
   valueless: 2,
   /** Node to node only: an atomic operation has proposed it, and it may not have been decided. */
   atomic: 4,
   /**
-   * Node to node, with datacenters, as are the next two. No change: a comparison has copied this
-   * key, and perhaps others, from another datacenter.
+   * Not a change: repair has copied this key, and perhaps others, from another datacenter. This
+   * mark and the next two are sent only node to node, in clusters with datacenters.
    */
   copied: 8,
   /** The change is late because it came as a hint. */
   hinted: 16,
-  /** The atomic operation is decided, because the replica is outside the home. */
+  /** The atomic operation is decided: replicas outside the home datacenters get no proposals. */
   decided: 32,
 })
 
 /**
- * A journal's entry for an atomic operation: the round's ballot, then the stamp of the version that
- * the round has found. If that is unknown, the ballot stands in its place.
+ * The size of an atomic operation's entry in a journal: the Paxos round's ballot, then the stamp of
+ * the version that the round has found. If that stamp is unknown, the ballot is repeated.
  */
 export const ROUND_BYTES = 32

@@ -41,8 +41,8 @@ export const VALUE_BYTES_DEFAULT = 1024 * 1024
 export const VALUE_BYTES_MAX = 16 * 1024 * 1024
 /**
  * Hashes, lists, sets, sorted sets and streams may always be this large, because their users cannot
- * split them. Each change writes the whole value, so a larger one would take more than a tenth of a
- * second of the nodes' time.
+ * split them. Each change writes the whole value, so a larger value would take more than a tenth of
+ * a second of the nodes' time.
  */
 export const DATA_TYPE_BYTES_MAX = 4 * 1024 * 1024
 export const EXPIRY_MS_MAX = 2 ** 48 - 1
@@ -61,9 +61,9 @@ export const CellFlag = Object.freeze({
   absent: 64,
 })
 /**
- * Only in a PUT, together with `expires`: the expiry is a point in time and not a time to live. The
- * coordinator removes the flag. Without `expires` it says that the value does not expire, even if
- * its keyspace has a time to live. Nodes that do not know it refuse the request.
+ * Only in a PUT. With `expires`, the expiry is a point in time and not a time to live. Without
+ * `expires`, the value never expires, even if its keyspace has a time to live. The coordinator
+ * removes the flag. Nodes that do not know it refuse the request.
  */
 export const ABSOLUTE_EXPIRY_FLAG = 8
 const ALL_FLAGS =
@@ -210,7 +210,6 @@ export function isTombstone(cell: Buffer, at: number): boolean {
   return (cell[at + FLAGS_AT]! & CellFlag.tombstone) !== 0
 }
 
-/** Whether a transaction has locked the key. */
 export function isLocked(cell: Buffer, at: number): boolean {
   return (cell[at + FLAGS_AT]! & CellFlag.locked) !== 0
 }
@@ -266,7 +265,7 @@ export function compareKeyOf(cell: Buffer, at: number, key: Buffer): number {
   return length - key.length
 }
 
-/** Whether the cell's key begins with `prefix`. Most other keys cost one comparison. */
+/** Whether the cell's key begins with `prefix`. A mismatch usually costs one comparison. */
 export function keyBeginsWith(cell: Buffer, at: number, prefix: Buffer): boolean {
   const from = at + CELL_HEADER_BYTES
   for (let i = 0; i < prefix.length; i += 1) if (cell[from + i] !== prefix[i]) return false
@@ -289,7 +288,7 @@ export function setCellRecordBytes(cell: Buffer, at: number, bytes: number): voi
 }
 
 /**
- * Checks the layout of a cell from outside, which must fill `cell[at..end)` exactly.
+ * Checks the layout of an untrusted cell, which must fill `cell[at..end)` exactly.
  * @returns undefined if it is valid, otherwise what is wrong with it.
  */
 export function cellFault(cell: Buffer, at: number, end: number): string | undefined {
@@ -334,7 +333,7 @@ export function reconcile(a: Buffer, aAt: number, b: Buffer, bAt: number): numbe
   if (byStamp !== 0) return byStamp
   const byTombstone = Number(isTombstone(a, aAt)) - Number(isTombstone(b, bAt))
   if (byTombstone !== 0) return byTombstone
-  // Replicas mostly hold the same cell, and scans get here for every key. So nothing is allocated.
+  // Scans get here for every key, as replicas mostly hold the same cell, so allocate nothing.
   const aValueAt = aAt + CELL_HEADER_BYTES + cellKeyLength(a, aAt)
   const bValueAt = bAt + CELL_HEADER_BYTES + cellKeyLength(b, bAt)
   const aEnd = aAt + cellSize(a, aAt)
@@ -365,7 +364,7 @@ export function expiredTombstone(cell: Buffer, at: number): Buffer {
   return tombstone
 }
 
-/** Turns data types into bytes in all of these cells, for clients that do not know data types. */
+/** Relabels Redis data types as plain bytes in these cells, for clients that do not know them. */
 export function withoutDataTypes(cells: Buffer, from: number, to: number): void {
   for (let at = from; at < to; at += cellSize(cells, at)) {
     if (cellKind(cells, at) === ValueKind.dataType) cells[at + KIND_AT] = ValueKind.bytes
@@ -378,9 +377,7 @@ export function becomeKeyOnly(cell: Buffer, at: number, size: number): void {
   becomePlain(cell, at)
 }
 
-/**
- * Corrects the header of a cell whose SERIAL record was cut off, so that it looks like any other.
- */
+/** Corrects the header of a cell whose SERIAL record was cut off, making it a plain cell. */
 export function becomePlain(cell: Buffer, at: number): void {
   const flags = cellFlags(cell, at)
   setCellRecordBytes(cell, at, 0)

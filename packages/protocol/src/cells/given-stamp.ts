@@ -11,9 +11,9 @@ import {
 import { STAMP_BYTES, STAMP_COUNTER_MAX, STAMP_TAG_BYTES, stampCounter, stampMs } from './stamp'
 
 /**
- * Stamps that clients give. Conditions, transactions, ETags, watches and mirrors all take a stamp
- * for the name of one version. But two writes easily get the same time from a client. So the
- * coordinator fills the empty tag from the content of the write:
+ * Stamps that clients give. Conditions, transactions, ETags, watches and mirrors all assume that a
+ * stamp identifies one version. But a client easily gives two writes the same time. So the
+ * coordinator fills the stamp's empty 8-byte tag from the content of the write:
  *
  *  0  u8   0, which puts the stamp below nearly all stamps of nodes with the same time
  *  1  3 B  the first bytes of the value, padded with 0
@@ -22,13 +22,13 @@ import { STAMP_BYTES, STAMP_COUNTER_MAX, STAMP_TAG_BYTES, stampCounter, stampMs 
  * A tombstone has 0 and seven bytes FF, so it wins against every value with its time. The same
  * write gets the same stamp through every node, and can still be repeated.
  *
- * Rejected: to tell equal stamps apart where they are compared. Released clients compare stamps,
+ * Rejected: telling equal stamps apart where they are compared. Released clients compare stamps,
  * and so do the users' own programs.
  */
 const TAG_AT = CELL_STAMP_AT + STAMP_BYTES - STAMP_TAG_BYTES
 const PREFIX_BYTES = 3
 
-/** Whether a client has given the stamp. Only then can a different cell have the same one. */
+/** Whether a client has given the stamp. Only then can a different cell have the same stamp. */
 export function hasGivenStamp(cell: Buffer, at: number): boolean {
   return (cellFlags(cell, at) & CellFlag.clientStamp) !== 0
 }
@@ -38,8 +38,8 @@ export function hasEmptyTag(cell: Buffer, at: number): boolean {
 }
 
 /**
- * Fills the tag of a cell's stamp from its content. Call it before a time to live becomes a point
- * in time, which differs from attempt to attempt.
+ * Fills the tag of a cell's stamp from its content. Call it before the time to live is converted to
+ * an absolute expiry, which differs from attempt to attempt.
  */
 export function tagByContent(cell: Buffer, at: number): void {
   const tag = cell.subarray(at + TAG_AT, at + TAG_AT + STAMP_TAG_BYTES)
@@ -53,7 +53,7 @@ export function tagByContent(cell: Buffer, at: number): void {
   tag.writeUInt32BE(crc32(terms, crc32(value)), 1 + PREFIX_BYTES)
 }
 
-/** Moves a cell's stamp to the next moment, with a tag from its content. */
+/** Advances a cell's stamp by one step of its counter, and fills the tag from the content. */
 export function stampJustAfter(cell: Buffer, at: number): void {
   const stampAt = at + CELL_STAMP_AT
   const counter = stampCounter(cell, stampAt)

@@ -1,7 +1,7 @@
 /**
  * The table of the kinds of keys. Features look up here how to treat a key, so a new kind of key
- * needs only a new row. This file uses neither imports nor Node's API, because the console's page
- * contains it.
+ * needs only a new row. This file uses neither imports nor Node's API, because the web console runs
+ * it in the browser.
  *
  * @see docs/internals/formats/cell.md
  */
@@ -11,13 +11,13 @@ export const RESERVED_BYTE = 0xff
 /** The first bytes of all reserved keys, as Latin-1. */
 export const RESERVED_PREFIX = '\xff\0cassiopeia-'
 
-/** The lowest and the highest table number of some colocated keys. */
+/** A range of table numbers, the field that gives a colocated key's kind: see `colocated-keys`. */
 type Tables = readonly [lowest: number, highest: number]
 
 export interface KeyKind {
   /** The first bytes of the keys after the prefix of their keyspace, as Latin-1. */
   readonly prefix: string
-  /** Set if the keys are colocated. Kinds of colocated keys share a prefix, and differ in this. */
+  /** Set if the keys are colocated. All colocated kinds share a prefix, and differ in `tables`. */
   readonly tables: Tables | undefined
   /** The scans that return the keys. 'prefix' means those that ask for this kind by its prefix. */
   readonly scans: 'all' | 'prefix' | 'none'
@@ -36,7 +36,7 @@ export interface KeyKind {
   readonly quotas: 'limit' | 'count' | 'none'
   /** The grant that covers the keys. With 'read-files' only the root user may write them. */
   readonly grants: 'prefix' | 'files' | 'read-files' | 'backup' | 'root'
-  /** The console lists what scans return, but shows a kind with this label apart from the list. */
+  /** The console lists what scans return, but shows a kind with a label in a separate section. */
   readonly consoleLabel: string | undefined
 }
 
@@ -57,7 +57,7 @@ const NODE_KINDS = {
   unknown:  row('',               'none',   false, false, 'cells', 'none',  'count', 'root'),
 }
 
-/** Nodes treat the keys of SQL and of the agent like those of users. */
+/** The keys of SQL and of the agent. Nodes treat them like users' keys. */
 const PROGRAM_KINDS = {
   sql: labelled('sql/', 'SQL'),
   service: labelled('services/', 'services'),

@@ -3,7 +3,9 @@ import type { StoredValue } from '../values/value'
 import { type KeyOwner, type Moment, NEVER } from './serial-record'
 
 /**
- * Decides whether a value belongs to a lease. Rounds, keepers and backups all use these rules.
+ * Decides whether a value belongs to a lease. Atomic operations, lease expiry and backups all use
+ * these rules. A lease session is identified by its fencing token, and a key's fence is the highest
+ * token of all writes to it.
  *
  * | the cell's owner | who has written the value | it belongs to |
  * | --- | --- | --- |
@@ -11,8 +13,8 @@ import { type KeyOwner, type Moment, NEVER } from './serial-record'
  * | 'none' | a writer without a token, after a delete | no lease |
  * | not stored | any other writer | the session with the key's fence, if that lists the key |
  *
- * The last row is that of leases below the level, and of clients that give a lease's fence as their
- * token, as an import does. A change without a token keeps the owner.
+ * The last row covers leases below that feature level, and clients that give a lease's fence as
+ * their token, as an import does. A change without a token keeps the owner.
  */
 
 /** The parts of a key's state that say who owns it. */
@@ -22,7 +24,7 @@ export interface Ownership {
   readonly owner?: KeyOwner | undefined
 }
 
-/** @param listing The fences of the sessions that list the key. */
+/** @param listing The fences of the lease sessions whose records list the key. */
 export function isLeased({ value, fence, owner }: Ownership, listing: readonly Moment[]): boolean {
   if (value === undefined) return false
   return owner === undefined ? listing.includes(fence) : owner === 'lease'
@@ -44,6 +46,6 @@ export function ownerAfter(
     return token === fence && value !== undefined && owner === 'lease' ? owner : undefined
   }
   if (value === undefined || next.isDeletion === true) return 'none'
-  // Nodes below the level do not say that a write is a deletion.
+  // Nodes below `FeatureLevel.leaseOwners` do not set `isDeletion`, so check the old value.
   return owner ?? (isDeletedRow(key, value) ? 'none' : undefined)
 }

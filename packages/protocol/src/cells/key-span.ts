@@ -28,7 +28,7 @@ export function isWithin(key: Buffer, { lower, upper }: KeySpan): boolean {
   return upper === undefined || Buffer.compare(key, upper) < 0
 }
 
-/** @returns the larger one if `sign` is 1, the smaller one if it is -1. */
+/** @returns the larger bound if `sign` is 1, the smaller bound if it is -1. */
 function pick(a: Buffer | undefined, b: Buffer | undefined, sign: 1 | -1): Buffer | undefined {
   if (a === undefined || b === undefined) return a ?? b
   return Buffer.compare(a, b) * sign >= 0 ? a : b

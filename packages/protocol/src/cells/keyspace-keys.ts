@@ -20,9 +20,9 @@ import { RESERVED_BYTE, RESERVED_PREFIX } from './key-kinds'
 export const KEYSPACE_KEY_PREFIX: Buffer = Buffer.from(`${RESERVED_PREFIX}k`, 'latin1')
 export const KEYSPACE_ID_AT = 14
 export const KEYSPACE_PREFIX_BYTES = 18
-/** The most keyspaces of a cluster, with keyspace 0. */
+/** The most keyspaces that a cluster may have, including keyspace 0. */
 export const KEYSPACES_MAX = 64
-/** The highest count in an id. It keeps the id's first byte below those of printable text. */
+/** The highest creation count in an id. It keeps the id's first byte below printable text. */
 export const KEYSPACE_COUNT_MAX = 2 ** 21 - 1
 
 const KIND_AT = KEYSPACE_ID_AT - 1
@@ -49,7 +49,7 @@ export function isKeyspaceId(id: unknown): id is number {
   return id < (KEYSPACE_COUNT_MAX + 1) * 256 && (id & 0x80) === 0 && keyspaceNumber(id) !== 0
 }
 
-/** The keyspace's block of partitions, and its number for Redis' SELECT. */
+/** The keyspace's number, which selects its block of partitions, and is used by Redis' SELECT. */
 export function keyspaceNumber(id: number): number {
   return id & (KEYSPACES_MAX - 1)
 }
@@ -80,7 +80,7 @@ export function keyspaceIdOfKey(bytes: Uint8Array, from = 0, to: number = bytes.
   return hasId && isKeyspaceId(id) ? id : 0
 }
 
-/** Whether `bytes[from..to)` begins with the 18 bytes of a keyspace. Colocated keys do not. */
+/** Whether `bytes[from..to)` begins with a keyspace prefix. Colocated keys do not. */
 export function isKeyspaceKey(bytes: Uint8Array, from = 0, to: number = bytes.length): boolean {
   return keyspaceIdOfKey(bytes, from, to) !== 0 && bytes[from + KIND_AT] === KEYSPACE_KIND
 }

@@ -6,8 +6,8 @@ const BUFFER_BYTES_MIN = 4 * 1024
 const SLACK = 1.1
 
 /**
- * Collects cells one after the other in a single buffer. To send and read a page of thousands of
- * cells this way costs a fraction of what a buffer for each would.
+ * Collects cells one after the other in a single buffer. For a page of thousands of cells, this is
+ * far cheaper to send and read than a buffer per cell.
  */
 export class CellPacker {
   /** The total size of the cells, and their number. */
@@ -19,8 +19,8 @@ export class CellPacker {
 
   /**
    * @param countMax Roughly how many cells will come; 0 if unknown. With it a page needs about two
-   *   allocations instead of ten.
-   * @param bytesMax The size that all cells together will not exceed, unless a single one does.
+   * allocations instead of ten.
+   * @param bytesMax The most that all cells together will take, unless a single cell is larger.
    */
   constructor(
     private readonly countMax = 0,
@@ -60,7 +60,7 @@ export function packedSize(cell: Buffer, at: number, keyOnly: boolean): number {
 }
 
 /**
- * Checks bytes from outside, which must be valid cells one after the other.
+ * Checks untrusted bytes, which must be valid cells one after the other.
  * @returns undefined if they are, otherwise what is wrong.
  */
 export function packedCellsFault(cells: Buffer): string | undefined {

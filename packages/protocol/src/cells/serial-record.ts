@@ -40,7 +40,7 @@ export interface SerialRecord {
   readonly fence: Moment
   readonly owner?: KeyOwner | undefined
   /**
-   * A plain write with a stamp above this one replaces the value, even if it is older than
+   * A plain write with a stamp above this one replaces the value, even if the write is older than
    * `changed`. Undefined: the same as `changed`.
    */
   readonly precedence?: StampText | undefined
@@ -49,8 +49,8 @@ export interface SerialRecord {
 }
 
 /**
- * The owner of a key's value: see `key-owner.ts`. 'lease' is the session that has the key's fence.
- * With 'none', the fence is left over from a value that was deleted.
+ * The owner of a key's value: see `key-owner.ts`. 'lease' is the lease session that has the key's
+ * fence. With 'none', the fence is left over from a value that was deleted.
  */
 export type KeyOwner = 'lease' | 'none'
 
@@ -74,8 +74,8 @@ export interface DoneOperation {
 /** The first 8 bytes of a stamp, its time and counter, in hexadecimal. Compared as text. */
 export type Moment = string
 /**
- * A whole stamp in hexadecimal; or the token of an operation, which begins with a time before the
- * operation.
+ * A whole stamp in hexadecimal; or an operation's token (its unique id), which begins with a time
+ * before the operation.
  */
 export type StampText = string
 
@@ -90,7 +90,7 @@ const FENCE_AT = SINCE_AT + MOMENT_BYTES
 const LOCK_BYTES_AT = FENCE_AT + MOMENT_BYTES
 const LOCK_AT = LOCK_BYTES_AT + 1
 const DONE_HEADER_BYTES = STAMP_BYTES + MOMENT_BYTES + 1
-/** Each is the token, the moment and the size of an operation's result, in hexadecimal. */
+/** The marks in hexadecimal. Each has an operation's layout: token, moment and result size. */
 const MARKS = Object.freeze({
   none: `${NO_STAMP}${NEVER}00`,
   lease: `${'ff'.repeat(STAMP_BYTES - 1)}01${NEVER}00`,
@@ -141,8 +141,8 @@ function writeMoment(target: Buffer, at: number, moment: Moment): boolean {
 }
 
 /**
- * Returns what follows the fence. A busy key's record lists dozens of operations, and each round
- * reads and writes all of them. So they are converted from and to hexadecimal in one call.
+ * Encodes the fields after the fence in hexadecimal. A busy key's record lists dozens of
+ * operations, which each Paxos round reads and writes, so they are converted in one call.
  */
 function restText({ owner, precedence, lock, done }: SerialRecord): string {
   let text = withSize(lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex'))
@@ -290,7 +290,7 @@ export function serialStateOf(cell: Buffer, at: number): SerialState {
   return decodeState(cell, end - cellRecordBytes(cell, at), end)
 }
 
-/** The stamp of the key's last change: the cell's own, unless its record has another one. */
+/** The stamp of the key's last change: the cell's own stamp, or `changed` of its record. */
 export function versionOf(cell: Buffer, at: number): StampText {
   if (!isSerial(cell, at)) return stampText(cell, at + CELL_STAMP_AT)
   return stampText(cell, at + cellSize(cell, at) - cellRecordBytes(cell, at))
@@ -305,7 +305,7 @@ export function precedenceOf(cell: Buffer, at: number): StampText {
 
 /**
  * The cell as a plain write would have written it, with the stamp of the key's last change. For
- * clients, which do not need to know of records.
+ * clients, which do not need to know of SERIAL records.
  */
 export function withoutRecord(cell: Buffer, at: number): Buffer {
   const recordBytes = cellRecordBytes(cell, at)

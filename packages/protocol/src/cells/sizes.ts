@@ -28,10 +28,7 @@ export function checkSizes(
   if (fault !== undefined) throw fault
 }
 
-/**
- * The error for a key that is empty or too long. The advice of the code concerns long keys, so an
- * empty one gets its own.
- */
+/** The error for a key that is empty or too long. The default advice fits only long keys. */
 export function keyLengthError(bytes: number): CassioError {
   return new CassioError(
     'CASSIO_KEY_TOO_LARGE',

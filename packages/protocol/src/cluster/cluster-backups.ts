@@ -18,7 +18,7 @@ export interface ClusterBackups {
   readonly holds?: readonly TombstoneHold[]
 }
 
-/** Why a hold on tombstones has ended: its time was over, data was lost, or a disk was low. */
+/** Why a hold on tombstones has ended: it expired, data was lost, or a disk was nearly full. */
 export type HoldEnd = 'lapse' | 'loss' | 'disk'
 
 /** Keeps tombstones and expired values for the next increment of one repository. */
@@ -27,13 +27,13 @@ export interface TombstoneHold {
   readonly to: string
   /** The epoch in which the hold began. */
   readonly epoch: number
-  /** Tombstones with later stamps stay. It only rises. */
+  /** Tombstones with stamps above this time are kept. It only rises. */
   readonly sinceMs: number
-  /** When the leader of the voters ends the hold, in milliseconds since the Unix epoch. */
+  /** When the Raft leader ends the hold, in milliseconds since the Unix epoch. */
   readonly untilMs: number
-  /** Whether it keeps nothing any more. It stays for a while, to explain the next full backup. */
+  /** Whether the hold has ended. Its record stays a while, to explain the next full backup. */
   readonly isEnded: boolean
-  /** Why this hold has ended, or else the repository's previous one. */
+  /** Why the repository's most recently ended hold ended. That may be this hold. */
   readonly lastEnd?: HoldEnd
 }
 
@@ -55,7 +55,7 @@ export interface RepositoryRecord {
   readonly testRestoreMs?: number
 }
 
-/** The data that a point lacks, although the cluster has it or should have it. */
+/** The data that a point (one backup) lacks, although the cluster should have it. */
 export interface PointGaps {
   /** The names of the keyspaces of which too many replicas were down. */
   readonly keyspaces: readonly string[]

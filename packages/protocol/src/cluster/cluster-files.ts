@@ -1,4 +1,4 @@
-/** The address of a setting that keeps all files on the replicas. */
+/** The `address` that keeps all files on the replicas instead of in a bucket. */
 export const LOCAL_FILES = 'local'
 
 /** Where a cluster keeps the content of large files. It needs `FeatureLevel.filesInBucket`. */
@@ -19,7 +19,7 @@ export interface FilesProgress {
   readonly bytes: number
   /** The files that have yet to move, in either direction. */
   readonly waitingFiles: number
-  /** The bytes of them that have yet to be copied. */
+  /** The bytes of those files that have yet to be copied. */
   readonly waitingBytes: number
   /** The size of objects that no file needs, and that stay for `keepMs`. */
   readonly keptBytes: number
@@ -27,7 +27,7 @@ export interface FilesProgress {
 
 /** The report of a node that has the option `files`. */
 export interface FilesLoad {
-  /** The setting of its options, once it has found that the bucket works. */
+  /** The setting that the node's options ask for, once it has found that the bucket works. */
   readonly offer?: FilesSetting
   /** Whether it is moving files, or looking for some. */
   readonly isMoving: boolean

@@ -65,7 +65,7 @@ export interface TargetPlacement {
   readonly placement: Buffer
   /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
   readonly scheme?: Scheme
-  /** With a scheme: a table for each datacenter. `placement` is then that of the first home. */
+  /** With a scheme: each datacenter's table. `placement` is then the first home's table. */
   readonly tables?: readonly DatacenterTable[]
   /** The keyspaces besides keyspace 0, sorted by number. */
   readonly keyspaces?: readonly Keyspace[]
@@ -84,7 +84,7 @@ export interface ClusterMap {
   readonly members: readonly ClusterMember[]
   /** How many replicas each key of keyspace 0 should have; with a scheme, how many in the home. */
   readonly replicationFactor: number
-  /** The cluster has 2 to this power of partitions. */
+  /** The number of partitions is 2 to this power. */
   readonly partitionBits: number
   /**
    * The encoded placement table (`docs/internals/placement.md`), which says where replicas should
@@ -93,7 +93,7 @@ export interface ClusterMap {
   readonly placement: Buffer
   /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
   readonly scheme?: Scheme
-  /** With a scheme: a table for each datacenter. `placement` is then that of the first home. */
+  /** With a scheme: each datacenter's table. `placement` is then the first home's table. */
   readonly tables?: readonly DatacenterTable[]
   /** The keyspaces besides keyspace 0, sorted by number. */
   readonly keyspaces?: readonly Keyspace[]
@@ -104,10 +104,7 @@ export interface ClusterMap {
    * never changes.
    */
   readonly seats: readonly string[]
-  /**
-   * The ids of the members that vote on changes of this map; empty if they are still those of the
-   * founding map.
-   */
+  /** The ids of the members that vote on map changes; empty if unchanged since founding. */
   readonly voters: readonly string[]
   /** The former members. */
   readonly removed: readonly RemovedMember[]
@@ -115,10 +112,10 @@ export interface ClusterMap {
   readonly rows: ReadonlyMap<number, ReplicaRow>
   /**
    * Indexed by partition: the epoch in which its replicas last changed. It has one block of
-   * partitions for each number of a keyspace, up to the highest in use.
+   * partitions for each keyspace number, up to the highest in use.
    */
   readonly versions: Uint32Array
-  /** The last epoch in which a row got another factor or scheme. Recorded from level 2 on. */
+  /** The last epoch that changed a partition's factor or scheme. Recorded from level 2 on. */
   readonly factorEpoch?: number
   /** The target before the current change; absent once all partitions have arrived. */
   readonly before?: TargetPlacement
@@ -134,7 +131,7 @@ export interface ClusterMap {
 
 /** A change of the cluster map. It replaces the fields that it contains. */
 export interface MapChange {
-  /** The epoch of the map that it was made for. It has no effect on any other. */
+  /** The epoch of the map that the change was made for. It has no effect on any other map. */
   readonly epoch: number
   readonly members?: readonly ClusterMember[]
   readonly replicationFactor?: number
@@ -149,7 +146,7 @@ export interface MapChange {
   readonly access?: ClusterAccess
   readonly files?: FilesSetting
   readonly backups?: ClusterBackups
-  /** Has no effect if the map has a higher one. */
+  /** Has no effect if the map has a higher level. */
   readonly featureLevel?: number
   /** New replicas of partitions. Each of these partitions gets a new version. */
   readonly rows?: readonly (readonly [partition: number, row: ReplicaRow])[]
@@ -190,9 +187,10 @@ export function encodeMapForClients(map: ClusterMap): Buffer {
 }
 
 /**
- * Encodes the lowest format that can hold the map: 4 if it has a feature level, 3 if it has
- * `access`, 2 if it has changed since the cluster was founded, else 1. An earlier release refuses a
- * format that it does not know, but would ignore a new field. Further fields need only a level.
+ * Encodes in the lowest format that can hold the map: 4 if it has a feature level, 3 if it has
+ * `access`, 2 if it has changed since the cluster was founded, else 1. Formats exist because an
+ * earlier release refuses an unknown format, but would ignore a new field. Further fields need no
+ * new format, only a feature level.
  * @see docs/internals/formats/cluster-map.md
  */
 export function encodeClusterMap(map: ClusterMap): Buffer {
@@ -238,7 +236,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
   if (!isIntegerIn(map.partitionBits, 10, 20)) throw invalidField('partitionBits')
   const { clusterId, epoch, partitionBits } = map as FoundingMap
   const { format, featureLevel } = map
-  // Format 1 has the level only for clients.
+  // Format 1 (no `format` field) has a feature level only when it was encoded for clients.
   const hasLevel = format === 4 || (format === undefined && featureLevel !== undefined)
   const level = hasLevel ? { featureLevel: parseLevel(featureLevel) } : {}
   const founding = { clusterId, epoch, partitionBits, ...parseTarget(map), ...level }
@@ -417,8 +415,8 @@ function parseLevel(level: unknown): number {
 }
 
 /**
- * The versions of keyspaces other than 0, as pairs of a count and a version. Most keyspaces have
- * one version for all their rows.
+ * Run-length encodes the versions of the partitions outside keyspace 0, as pairs of a count and a
+ * version. Most keyspaces have one version for all their partitions.
  */
 function runsOf(versions: Uint32Array): number[] {
   const runs: number[] = []

@@ -57,8 +57,8 @@ export function quorum(replicationFactor: number): number {
 }
 
 /**
- * How many replicas of one group must answer. For TWO and THREE this may be more than exist; such a request is
- * UNAVAILABLE.
+ * How many replicas of one group must answer. For TWO and THREE this may be more than exist; such a
+ * request is UNAVAILABLE.
  */
 export function requiredReplicas(code: ConsistencyCode, replicationFactor: number): number {
   if (code < ConsistencyLevel.QUORUM) return code
@@ -66,18 +66,12 @@ export function requiredReplicas(code: ConsistencyCode, replicationFactor: numbe
   return code === ConsistencyLevel.LOCAL_ONE ? 1 : quorum(replicationFactor)
 }
 
-/**
- * Whether a level requires fewer replicas than QUORUM, and so may miss what a quorum has
- * acknowledged.
- */
+/** Whether a level needs fewer replicas than QUORUM, and so may miss a quorum's writes. */
 export function isBelowQuorum(code: ConsistencyCode, replicationFactor: number): boolean {
   return requiredReplicas(code, replicationFactor) < quorum(replicationFactor)
 }
 
-/**
- * The given level, or QUORUM if that requires more replicas. For requests that must see everything
- * that a quorum has acknowledged.
- */
+/** The given level, or QUORUM if that needs more replicas. For reads of all quorum writes. */
 export function atLeastQuorum(code: ConsistencyCode, replicationFactor: number): ConsistencyCode {
   return isBelowQuorum(code, replicationFactor) ? ConsistencyLevel.QUORUM : code
 }

@@ -1,10 +1,11 @@
 /**
  * The feature levels, in the order of their release.
  *
- * A cluster has one level, in its map, and each store has it in its manifest. It rises when all
- * members support it, and never falls. Everything that an earlier node could misread waits for a
- * level: calls, cells, fields of the map, formats on disk. A feature gets its number when it is
- * complete. Levels say nothing about clients, which announce their abilities in HELLO.
+ * A cluster has one level, in its map, and each store has it in its manifest. The level rises when
+ * all members support it, and never falls. Anything that an older node could misread is used only
+ * from a certain level on: calls, cells, fields of the map, formats on disk. A feature gets its
+ * number when it is complete. Levels say nothing about clients, which announce their abilities in
+ * HELLO.
  *
  * @see docs/reference/versions.md
  */
@@ -13,45 +14,45 @@ export const FeatureLevel = Object.freeze({
   none: 0,
   /** Every member has all abilities of 0.3.0. Format 4 of the map, version 4 of the manifest. */
   baseline: 1,
-  /** The map may hold limits of users, and single tokens that were ended. */
+  /** The map may hold limits of users, and individually revoked tokens. */
   userLimits: 1,
   /** The tokens in cookies name a session, which a logout revokes. */
   browserSessions: 1,
   /** An SQL schema may have what 0.2.0 refuses, such as `UNIQUE` and tables without `STRICT`. */
   ordinarySchemas: 1,
-  /** Every node checks that a lease that takes itself again takes nothing from other holders. */
+  /** Every node checks that a retaken lease takes no name or key from other holders. */
   leaseRetakes: 1,
   /** Tables have format 2. */
   tableFormat2: 2,
-  /** Repair compares only the cells above a partition's proof, in pages and without a flush. */
+  /** Repair compares only cells not yet proven equal, in pages and without a flush. */
   partialRepair: 2,
-  /** Gossip sends one counter for each seat, and idle links may close. */
+  /** Gossip sends one counter per seat (member number), and idle links may close. */
   seatGossip: 2,
   /** One poll between two nodes serves all their watches. */
   sharedPolls: 2,
-  /** The map records when a factor last changed. */
+  /** The map records when a replication factor last changed. */
   factorEpoch: 2,
   /** A node announces its subscribers, and PUBLISH goes only to nodes that have some. */
   announcedSubscribers: 2,
-  /** Keys may name their partition. Slices and mutations. */
+  /** Keys may name their partition. One request may read or write several keys of a partition. */
   colocatedKeys: 3,
   /** A large collection is a header and one cell for each element. */
   largeCollections: 3,
-  /** Nodes hold and pin their stores for a backup, and keep tombstones for its next increment. */
+  /** Nodes take snapshots (cuts) for a backup, and keep tombstones for its next increment. */
   cuts: 4,
   /** The content of files may lie in a bucket. */
   filesInBucket: 4,
   /** Nodes pass the context of a trace on to each other. */
   traces: 4,
-  /** Rows may have a scheme: replicas by datacenter, and a home. */
+  /** Partitions may have a scheme: replicas by datacenter, and home datacenters. */
   datacenters: 5,
   /** The map may list keyspaces, each with a block of partitions. */
   keyspaces: 5,
-  /** A cell records that a lease owns its value, and may have a precedence below its version. */
+  /** A SERIAL record may have `owner`, for values of leases, and `precedence`. */
   leaseOwners: 6,
   /** A damaged replica that is alone in its group hands over what it can read, and is rebuilt. */
   salvage: 6,
-  /** The steps of Paxos travel as STEP, and not as calls. */
+  /** The steps of Paxos travel as STEP messages, and not as control calls. */
   paxosSteps: 6,
   /** A keyspace records the replicas that it has lost with a datacenter, and gets them back. */
   lostReplicas: 6,
@@ -59,9 +60,9 @@ export const FeatureLevel = Object.freeze({
   traceStates: 6,
   /** Members prove that they reach the same bucket before a file leaves the replicas. */
   sharedBucket: 6,
-  /** The cluster remembers the points that were taken of it, so that a twin's are told apart. */
+  /** The cluster remembers its own backups, to tell them from a clone's with the same id. */
   backupLineage: 6,
-  /** A point may lack keyspaces. The map says so, and when a backup was last tested. */
+  /** A backup may lack keyspaces. The map says so, and when a backup was last tested. */
   backupHealth: 6,
 })
 

@@ -16,7 +16,7 @@ export interface Keyspace {
   readonly replicationFactor: number
   /** The replicas by datacenter. Present exactly if the cluster has a scheme. */
   readonly scheme?: Scheme
-  /** The factors that it had in datacenters that were given up, until it has them again. */
+  /** Its former factors in datacenters that were given up, kept until they are restored. */
   readonly lostReplicas?: readonly Omit<DatacenterReplicas, 'isHome'>[]
   /** The consistency level of requests that name none. */
   readonly level?: ConsistencyLevel
@@ -36,7 +36,7 @@ interface WithKeyspaces {
 
 /**
  * @returns undefined for keyspace 0.
- * @throws CassioError CASSIO_NO_KEYSPACE, which lists the right names.
+ * @throws CassioError CASSIO_NO_KEYSPACE, which lists the existing keyspaces.
  */
 export function keyspaceByName(map: WithKeyspaces, name: string): Keyspace | undefined {
   if (name === DEFAULT_KEYSPACE) return undefined
@@ -62,7 +62,7 @@ export function noKeyspaceError(map: WithKeyspaces, given: string): CassioError 
   return new CassioError('CASSIO_NO_KEYSPACE', `there is no keyspace ${given}; keyspaces: ${known}`)
 }
 
-/** The number of partitions in all blocks, up to the highest number in use. */
+/** The number of partitions of all keyspace numbers up to the highest in use. */
 export function partitionCountOf(map: WithKeyspaces & { readonly partitionBits: number }): number {
   const highest = Math.max(0, ...(map.keyspaces ?? []).map(({ id }) => keyspaceNumber(id)))
   return (highest + 1) * 2 ** map.partitionBits

@@ -26,8 +26,9 @@ export interface CountingReplicas {
 /**
  * The groups of holders that a consistency level requires.
  *
- * Without a scheme all holders are one group. With one, these overlaps give the levels their
- * promises:
+ * Without a scheme (replicas by datacenter), all holders are one group. With a scheme, the home is
+ * the set of datacenters that decide on QUORUM, and these overlaps give the levels their
+ * guarantees:
  *
  * 1. Two QUORUMs are majorities of the same group, the home.
  * 2. Two LOCAL_QUORUMs of one datacenter are majorities of the same group.
@@ -35,9 +36,9 @@ export interface CountingReplicas {
  *    the home. More than half of each part is more than half of the whole, so it also contains a
  *    majority of the home.
  *
- * In the home LOCAL_QUORUM means QUORUM, even if the home has several datacenters. Its replicas
- * accept cells of rounds that are not decided yet, and only a majority of the whole home can tell
- * these from decided ones. A datacenter that does not count is served by the home.
+ * In the home LOCAL_QUORUM means QUORUM, even if the home has several datacenters. The home's
+ * replicas hold Paxos proposals that are not decided yet, and only a majority of the whole home can
+ * tell these from decided cells. A datacenter that is not in the scheme is served by the home.
  *
  * @param own The datacenter of the coordinator.
  */

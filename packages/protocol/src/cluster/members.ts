@@ -52,8 +52,8 @@ export interface MembersParams {
    */
   readonly epoch?: number
   /**
-   * Set when the call is sent again because its answer was lost. If the first one took effect, this
-   * gets the same answer.
+   * Set when the call is sent again because its answer was lost. If the first call took effect, the
+   * repeat gets the same answer.
    */
   readonly isRepeat?: boolean
 }
@@ -74,13 +74,11 @@ export interface MembersPlan {
   readonly members: readonly PlannedMember[]
   /** How many replicas of partitions will move. */
   readonly replicas: number
-  /** How many would have to move at least. */
+  /** The least number that would have to move. */
   readonly leastReplicas: number
   /** How much data will move. */
   readonly bytes: number
-  /**
-   * How long the move takes at the rate that nodes may move data with, if there is no other load.
-   */
+  /** How long the move takes at the nodes' rate limit for moves, without other load. */
   readonly seconds: number
   /** Describes the data that is lost with the nodes that are given up. Absent if there is none. */
   readonly lost?: string
@@ -194,8 +192,8 @@ export interface JoinParams {
 export type MapUpdate = { readonly change: Buffer } | { readonly map: Buffer }
 
 /**
- * The call `move-report`, to the leader of the voters: these partitions are ready for their next
- * stage. It is repeated until the cluster map says so.
+ * The call `move-report`, to the Raft leader: these partitions are ready for the next stage of
+ * their move. It is repeated until the cluster map shows that stage.
  *
  * The call `move-damage` uses the same parameters: the sender's replicas of these partitions are
  * damaged and must be copied again.
@@ -207,10 +205,7 @@ export interface MoveReport {
   readonly versions: readonly number[]
 }
 
-/**
- * The call `move-fences`: asks a holder of partitions that are being copied for their repair
- * cutoffs.
- */
+/** The call `move-fences`: asks a holder for the repair cutoffs of partitions being copied. */
 export interface MoveCutoffsParams {
   readonly epoch: number
   readonly partitions: readonly number[]

@@ -4,10 +4,7 @@ import { levelGroups, type ReplicaGroup } from './level-groups'
 import type { RowMove } from './replica-rows'
 import type { Scheme } from './scheme'
 
-/**
- * How many replicas may hold a partition. With one more that joins them, they are the bits of a
- * number.
- */
+/** The most holders of a partition. With one joining replica they fit into a 32-bit mask. */
 export const ROW_HOLDERS_MAX = 31
 
 /**
@@ -17,20 +14,20 @@ export const ROW_HOLDERS_MAX = 31
  * replicas, each with the number that must agree in it. A set of replicas **meets** the quorum if
  * it has that many of every group.
  *
- * 1. *Adding replicas to a set that meets the quorum yields another one that does*, since each
- *    number is only a lower bound. So the quorum can still be met if all replicas except the lost
- *    ones meet it: `isMet(~lost)`.
+ * 1. *A set that meets the quorum still meets it after replicas are added*, since each number is
+ *    only a lower bound. So the quorum can still be met if all replicas except the lost ones meet
+ *    it: `isMet(~lost)`.
  * 2. *The asked replicas overlap every set that meets the quorum exactly if the other replicas do
  *    not meet it.* If the others meet it, they are such a set without an asked replica. If they do
  *    not, no subset of them does (1), so every set that meets it contains an asked replica.
  * 3. *Two sets that meet majorities of the same group overlap*: together they have more replicas
  *    than the group.
- * 4. *This also holds while replicas change.* First the present replicas are the only group, then
- *    the present and the next ones are two groups, then the next ones are the only group.
+ * 4. *This also holds while a partition moves.* First the present replicas are the only group, then
+ *    the present and the next replicas are two groups, then the next replicas are the only group.
  *    Neighbouring stages have a group in common (3). The first and the last have none, so two more
- *    rules separate them: a replica refuses requests of an earlier version of its row; and before
- *    the last stage a comparison reads from replicas that overlap every present majority, and
- *    copies what they hold to a majority of the next ones.
+ *    rules separate them. A replica refuses requests made for an earlier version of the partition's
+ *    replica set. And before the last stage, a repair reads from replicas that overlap every
+ *    present majority, and copies what they hold to a majority of the next replicas.
  *
  * Rejected: counting answers instead of collecting bits. Every group would need its own counter,
  * updated with each answer, and a replica that answers twice would count twice.
@@ -38,7 +35,7 @@ export const ROW_HOLDERS_MAX = 31
 export class ReplicaQuorum {
   /** All replicas that belong to some group. */
   readonly replicas: number
-  /** The sum of the required answers over all groups, for messages. */
+  /** The sum of the required answers over all groups, for error messages. */
   readonly required: number
 
   constructor(readonly groups: readonly ReplicaGroup[]) {
@@ -57,16 +54,16 @@ export class ReplicaQuorum {
   }
 
   /**
-   * Whether the asked replicas overlap every set that meets the quorum. Then they hold everything
-   * that it has acknowledged, and what they refuse is never acknowledged. If there are too few
-   * replicas to meet the quorum, any one of them is enough; but at least one is needed, since it
-   * may hold what was written at a lower level.
+   * Whether the asked replicas overlap every set that meets the quorum. Then they hold every write
+   * that the quorum has acknowledged, and a write that they refuse is never acknowledged. If there
+   * are too few replicas to meet the quorum, any one of them is enough; but at least one is needed,
+   * since it may hold what was written at a lower level.
    */
   isWitnessed(asked: number): boolean {
     return (asked & this.replicas) !== 0 && !this.isMet(~asked)
   }
 
-  /** The replicas whose agreement would help: the others of each group that has too few. */
+  /** The replicas whose agreement would help: those yet to agree, in groups that are short. */
   lacking(agreed: number): number {
     const { groups } = this
     let lacking = 0
@@ -78,8 +75,8 @@ export class ReplicaQuorum {
   }
 
   /**
-   * Whether every set that meets this quorum also meets the other one. The groups of this one must
-   * not overlap: each then needs some replicas of the other's group, whatever the others do.
+   * Whether every set that meets this quorum also meets `other`. This quorum's groups must not
+   * overlap, so that the replicas which each group must have in a group of `other` can be added up.
    */
   implies(other: ReplicaQuorum): boolean {
     return other.groups.every((wanted) => {
@@ -99,7 +96,7 @@ export class ReplicaQuorum {
   }
 }
 
-/** The quorums of one row at one consistency level. */
+/** The quorums of one partition at one consistency level. */
 export interface RowQuorum {
   /** The quorum among the present holders. Reads use their votes. */
   readonly present: ReplicaQuorum
@@ -107,12 +104,9 @@ export interface RowQuorum {
    * The quorum among the holders after the move; the same object as `present` if there is no move.
    */
   readonly next: ReplicaQuorum
-  /**
-   * The quorum that a request must meet: `present`, and from the move's second stage on also
-   * `next`.
-   */
+  /** What a request must meet: `present`, and in a move's 'joining' stage also `next`. */
   readonly joint: ReplicaQuorum
-  /** In that stage the bits of the replicas that count only in `present`; otherwise 0. */
+  /** In the 'joining' stage, the bits of the replicas that count only in `present`; else 0. */
   readonly leaving: number
 }
 
@@ -120,11 +114,11 @@ export interface RowQuorum {
 export interface Sites {
   /** The coordinator's datacenter. Only the LOCAL levels depend on it. */
   readonly own: string | undefined
-  /** The datacenter of a member, or of a former one. */
+  /** The datacenter of a present or former member, by its seat (member number). */
   of(seat: number): string | undefined
 }
 
-/** The parts of a row that determine its quorums. */
+/** The parts of a `ReplicaRow` that determine its quorums. */
 export interface QuorumRow {
   readonly factor: number
   readonly scheme?: Scheme | undefined

@@ -1,8 +1,8 @@
 import { isSameScheme, type Scheme } from './scheme'
 
 /**
- * The replicas of one partition, if they differ from those in the placement table. Nodes are given
- * by seat.
+ * The replicas of one partition, if they differ from the placement table. Nodes are given by seat:
+ * their index in `ClusterMap.seats`.
  */
 export interface ReplicaRow {
   /** The seats of the nodes that hold the partition now. */
@@ -12,7 +12,7 @@ export interface ReplicaRow {
    * scheme it is the factor of the home.
    */
   readonly factor: number
-  /** The datacenters that count. Without a scheme, all holders count as one group. */
+  /** The datacenters that count towards levels. If absent, all holders form one group. */
   readonly scheme?: Scheme | undefined
   /** The step to the next set of holders. It adds a node, removes one, or both. */
   readonly move?: RowMove
@@ -35,7 +35,7 @@ export interface RowMove {
   readonly scheme?: Scheme | undefined
 }
 
-/** Numbers the schemes of rows for their encoding. */
+/** Collects the distinct schemes of rows, so that an encoded row can refer to one by number. */
 export class SchemeList {
   readonly schemes: Scheme[] = []
 

@@ -26,12 +26,11 @@ export function homeFactor(scheme: Scheme): number {
   return scheme.reduce((sum, { factor, isHome }) => sum + (isHome ? factor : 0), 0)
 }
 
-/** The names of the datacenters that form the home. */
 export function homeOf(scheme: Scheme): string[] {
   return scheme.filter(({ isHome }) => isHome).map(({ datacenter }) => datacenter)
 }
 
-/** Datacenters with the factor 0 are left out. */
+/** Builds a scheme. Datacenters with the factor 0 are left out. */
 export function schemeOf(factors: DatacenterFactors, home: readonly string[]): Scheme {
   return Object.entries(factors)
     .filter(([, factor]) => factor > 0)

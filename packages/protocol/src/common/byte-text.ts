@@ -32,7 +32,7 @@ export function hexOf16(b: Uint8Array, at: number): string {
 
 /**
  * Writes the bytes that a hexadecimal text stands for.
- * @returns whether the text was hexadecimal, and has fitted.
+ * @returns whether the text was hexadecimal, and fitted.
  */
 export function writeHex(target: Buffer, at: number, text: string): boolean {
   const { length } = text

@@ -59,7 +59,7 @@ export function copyBytes(
   }
   const by = at - from
   let i = from
-  // Copying four bytes for each test takes half the time.
+  // Copying four bytes per iteration halves the time.
   for (; i < to - 3; i += 4) {
     target[i + by] = source[i]!
     target[i + by + 1] = source[i + 1]!

@@ -12,7 +12,7 @@ const native = (zlib as { crc32?: Crc32 }).crc32
  */
 export const crc32: Crc32 = native === undefined ? crc32InScript : crc32Native
 
-/** zlib starts again from 0 when it gets a null pointer, which some empty views are. */
+/** zlib ignores the seed when it gets a null pointer, which some empty views have. */
 function crc32Native(bytes: Uint8Array, seed = 0): number {
   return bytes.length === 0 ? seed : native!(bytes, seed)
 }
@@ -24,8 +24,8 @@ const ONE_BYTE = 0x0080_0000
 const MOVES: readonly number[] = movesOf(32)
 
 /**
- * Computes the checksum of two consecutive pieces from their own, so that bytes which need a
- * checksum of their own are read only once.
+ * Combines the checksums of two consecutive pieces into the checksum of both, so that bytes which
+ * also need their own checksum are read only once.
  * @param a The checksum of the first piece, continued from any seed.
  * @param b The checksum of the second piece, from seed 0.
  * @param bytes The length of the second piece.
@@ -45,7 +45,7 @@ function movesOf(count: number): number[] {
   return moves
 }
 
-/** The product of two polynomials, modulo that of CRC-32. */
+/** The product of two polynomials, modulo the CRC-32 polynomial. */
 function multiplied(a: number, b: number): number {
   let product = 0
   let power = b
@@ -61,7 +61,7 @@ export function sha1Of(bytes: Buffer): string {
   return createHash('sha1').update(bytes).digest('hex')
 }
 
-/** The same function without native code, some 20 times slower. Exported for its test. */
+/** `crc32` without native code, some 20 times slower. Exported for its test. */
 export function crc32InScript(bytes: Uint8Array, seed = 0): number {
   if (CRC_TABLE[1] === 0) fillCrcTable()
   let crc = ~seed
@@ -84,10 +84,7 @@ function fillCrcTable(): void {
   }
 }
 
-/**
- * The SHA-256 of UTF-8 text, in hexadecimal. For names that must not collide; too slow for hot
- * paths.
- */
+/** The SHA-256 of UTF-8 text, in hex. For names that must not collide; too slow for hot paths. */
 export function sha256Hex(text: string | Uint8Array): string {
   return createHash('sha256').update(text).digest('hex')
 }

@@ -10,7 +10,7 @@ const CHUNK_BYTES_MIN = 64
 
 /** Compresses a block as raw DEFLATE (RFC 1951). */
 export function deflateBlock(bytes: Uint8Array): Buffer {
-  // The chunk is only as large as the block. By default zlib allocates 16 KiB for the smallest one.
+  // Size the output chunk to the block. By default zlib allocates 16 KiB even for tiny blocks.
   return deflateRawSync(bytes, { level: LEVEL, chunkSize: Math.max(bytes.length, CHUNK_BYTES_MIN) })
 }
 

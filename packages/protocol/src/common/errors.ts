@@ -56,7 +56,7 @@ export function isErrorCode(text: unknown): text is ErrorCode {
   return typeof text === 'string' && Object.hasOwn(ERROR_CODES, text)
 }
 
-/** What each code means for a retry. The functions below answer their questions from this table. */
+/** Classifies each code by what it means for a retry. The predicates below read this table. */
 const ERROR_KINDS = {
   // No answer came. The request may have been carried out, or may still be.
   CASSIO_CONNECTION: 'silent',
@@ -103,10 +103,10 @@ const ERROR_KINDS = {
   CASSIO_INTERNAL: 'bug',
 } as const
 
-/** This type does not compile if a code lacks its row. */
+/** This type does not compile if a code is missing from `ERROR_KINDS`. */
 export type ErrorKind = (typeof ERROR_KINDS)[ErrorCode]
 
-/** Whether a code is of one of these kinds. The code of an error that is not ours is of no kind. */
+/** Whether a code is of one of these kinds. False for any code that is not a Cassiopeia code. */
 export function isOfKind(code: unknown, ...kinds: readonly ErrorKind[]): boolean {
   return isErrorCode(code) && kinds.includes(ERROR_KINDS[code])
 }
@@ -121,17 +121,17 @@ export function isMomentary(code: unknown): boolean {
   return isOfKind(code, 'silent', 'stopping', 'busy')
 }
 
-/** Whether the cluster may serve the same request soon, although nobody corrects anything. */
+/** Whether the failure is temporary: the same request may succeed soon without any correction. */
 export function mayPass(code: unknown): boolean {
   return isOfKind(code, 'silent', 'stopping', 'busy', 'replicas')
 }
 
-/** Whether every attempt will fail until somebody corrects the request, a grant or an option. */
+/** Whether every attempt will fail until the request, a grant or an option is corrected. */
 export function isMistake(code: unknown): boolean {
   return isOfKind(code, 'request', 'access', 'settings')
 }
 
-/** Whether the cluster has judged the request itself, so that every node would refuse it now. */
+/** Whether the cluster has refused the request on its merits, as every node would now. */
 export function isRejected(code: unknown): boolean {
   return isMistake(code) || isOfKind(code, 'state')
 }
@@ -170,7 +170,7 @@ export interface ErrorDetails {
    * write can be repeated with `stamp`. Reads always have 'none'.
    */
   readonly applied?: 'none' | 'unknown'
-  /** Sending the same request again cannot succeed, although the code suggests that. */
+  /** Sending the same request again cannot succeed, although the code is usually temporary. */
   readonly isFinal?: boolean
   /** How many replicas answered. */
   readonly received?: number
@@ -186,7 +186,7 @@ export interface ErrorDetails {
   readonly constraint?: SqlConstraint
   /** Set if an SQL write is too large: about how many of its rows one write can take. */
   readonly rowsMax?: number
-  /** The limit of the caller's user that was reached. */
+  /** Which of the user's limits was reached. */
   readonly userLimit?: 'connections' | 'requestsPerSecond'
   /** Advice that replaces the general advice for the code. */
   readonly advice?: string
@@ -204,7 +204,7 @@ export class CassioError extends Error {
    * the write. Reads always have 'none'.
    */
   readonly applied: 'none' | 'unknown'
-  /** Whether the same request cannot succeed later, although the code suggests that it may. */
+  /** Whether a retry cannot succeed, although the code is usually temporary. */
   readonly isFinal: boolean
   /** How many replicas answered, if the node has reported it. */
   readonly received: number | undefined
@@ -220,7 +220,7 @@ export class CassioError extends Error {
   declare readonly constraint?: SqlConstraint
   /** Set when an SQL write is too large: about how many of its rows one write can take. */
   declare readonly rowsMax?: number
-  /** Set when a limit of the caller's user is the cause of CASSIO_OVERLOADED. */
+  /** Set when a user's limit is the cause of CASSIO_OVERLOADED. */
   declare readonly userLimit?: 'connections' | 'requestsPerSecond'
   /** Advice on how to fix the error. */
   readonly advice: string
@@ -261,7 +261,7 @@ export function invalid(message: string, advice?: string): CassioError {
  */
 export function isTransient(error: unknown): boolean {
   if (!(error instanceof CassioError)) return false
-  // A client that has been closed itself never reports an unknown outcome with this code.
+  // With 'unknown', a node was stopping. A closed client never reports 'unknown' with this code.
   if (error.code === 'CASSIO_CLOSED') return error.applied === 'unknown'
   return mayPass(error.code) || isOfKind(error.code, 'space')
 }
@@ -275,8 +275,8 @@ export function mayHaveApplied({ code, applied }: CassioError): boolean {
 }
 
 /**
- * Returns an error with `applied: 'unknown'`. An error that is not ours stays as it is.
- * @param changes The other fields that differ.
+ * Returns a copy of the error with `applied: 'unknown'`. Other types of errors stay as they are.
+ * @param changes Other fields to replace.
  */
 export function asUnknown<Thrown>(
   error: Thrown,
@@ -290,8 +290,8 @@ export function asUnknown<Thrown>(
 
 /**
  * Returns the error to report when a repeat has failed, and an earlier attempt may have taken
- * effect. A repeat is rejected or given up only after it has looked for the earlier attempt. Any
- * other error says nothing about that attempt.
+ * effect. A repeat is rejected or aborted only after checking whether that attempt took effect, so
+ * such errors stand. Any other error says nothing about that attempt, and becomes 'unknown'.
  */
 export function errorOfRepeat<Thrown>(error: Thrown): Thrown | CassioError {
   if (!(error instanceof CassioError)) return error
@@ -324,10 +324,7 @@ export function errorToWire(error: CassioError): WireError {
   }
 }
 
-/**
- * Reads an error from another process. A malformed one becomes a CASSIO_PROTOCOL error that says
- * so.
- */
+/** Reads an error from another process. A malformed error becomes CASSIO_PROTOCOL. */
 export function errorFromWire(wire: unknown): CassioError {
   const error = (wire ?? {}) as Partial<WireError>
   if (!isErrorCode(error.code) || typeof error.message !== 'string') {

@@ -16,8 +16,8 @@ export function invariant(condition: boolean, message: string): asserts conditio
 }
 
 /**
- * Calls `listener` for each broken invariant of this process. The error that is thrown may be
- * caught and end as one failed request among many, so simulations listen here.
+ * Calls `listener` for each broken invariant of this process. Simulations listen here, because the
+ * thrown error may be caught and end as one failed request among many.
  * @returns a function that removes the listener.
  */
 export function onBrokenInvariant(listener: (error: CassioError) => void): () => void {

@@ -1,4 +1,4 @@
-/** The one of `names` that is most like a mistyped `text`; undefined if none is similar. */
+/** The name that is most like a mistyped `text`; undefined if none is similar. */
 export function nearest(text: string, names: readonly string[]): string | undefined {
   const typed = text.toLowerCase()
   const allowed = typed.length <= 3 ? 1 : 2
@@ -11,13 +11,11 @@ export function nearest(text: string, names: readonly string[]): string | undefi
       bestDistance = distance
     }
   }
-  // One may also begin with the other: `con` for `consistency`, `delete` for `del`.
+  // Otherwise accept a prefix either way: `con` for `consistency`, `delete` for `del`.
   return best ?? names.find((name) => typed.length > 1 && isOneBeginning(name, typed))
 }
 
-/**
- * The number of insertions, deletions, replacements and swaps of neighbours that turn `a` into `b`.
- */
+/** The fewest insertions, deletions, replacements and adjacent swaps that turn `a` into `b`. */
 function editDistance(a: string, b: string): number {
   let beforeLast: number[] = []
   let last = Array.from({ length: b.length + 1 }, (_, i) => i)

@@ -25,7 +25,6 @@ export type OptionRow = {
     }
 )
 
-/** All options of something, one row each. */
 export type OptionTable<Options> = { readonly [Name in keyof Options]-?: OptionRow }
 
 /**
@@ -99,7 +98,7 @@ function violationOf(row: OptionRow, value: unknown): string | undefined {
   }
 }
 
-/** Some objects, such as those without a prototype, cannot be converted to text. */
+/** Does not convert objects to text, because that throws for objects without a prototype. */
 function shown(value: unknown): string {
   return typeof value === 'object' && value !== null ? 'an object' : String(value)
 }

@@ -13,10 +13,7 @@ const CLOSERS: Readonly<Record<string, string>> = { "'": "'", '"': '"', '`': '`'
 const SPACE = /[ \t\n\f\r\ufeff]/
 const NUMBER = /(?:\d|\.\d)(?:[eE][+-]\d|[\w.])*/y
 const WORD = /[\w\u0080-\uffff][\w$\u0080-\uffff]*/y
-/**
- * SQLite follows Tcl: a name may contain `::`, and end with any text in parentheses that has no
- * space.
- */
+/** SQLite follows Tcl: a name may contain `::`, and end with spaceless text in parentheses. */
 const PARAMETER = /\?\d*|[:@$#](?:[\w$\u0080-\uffff]|::)+(?:\([^ \t-\r)]*\)?)?/y
 const SIGN = /->>|->|<=|>=|<>|!=|==|<<|>>|\|\||[\s\S]/y
 const PATTERNS = [
@@ -28,7 +25,7 @@ const PATTERNS = [
 
 /**
  * Splits SQL as SQLite does. It accepts any text, and leaves errors to SQLite. Permissions do not
- * rest on it: they are checked on the compiled statement.
+ * depend on these tokens: they are checked on the compiled statement.
  */
 export function tokenizeSql(sql: string): SqlToken[] {
   const tokens: SqlToken[] = []

@@ -4,7 +4,7 @@ import { refusal } from './refusals'
 const MAX = 2n ** 63n - 1n
 const MIN = -(2n ** 63n)
 
-/** A number holds this many digits exactly. */
+/** A JavaScript number holds any integer of this many digits exactly. */
 const SMALL_DIGITS_MAX = 15
 const ZERO = 0x30
 const MINUS = 0x2d

@@ -3,10 +3,7 @@ import { NodeRefusal, ReplyError } from './reply'
 /** An error message repeats at most this many bytes of an argument. */
 const SHOWN_BYTES_MAX = 128
 
-/**
- * The beginning of an argument, for error messages. It ends at the first zero byte, as a string in
- * C does.
- */
+/** The start of an argument, for error messages. Like a C string, it ends at a zero byte. */
 export function shown(argument: Buffer, bytesMax = SHOWN_BYTES_MAX): string {
   return argument.toString('utf8', 0, Math.min(bytesMax, argument.length)).split('\0', 1)[0]!
 }

@@ -13,8 +13,8 @@ const MINUS = 45
 const ZERO = 48
 
 /**
- * Collects the bytes of one reply at a time, without an allocation for each of its parts. Beyond a
- * limit it only counts them.
+ * Collects the bytes of one reply at a time, without an allocation for each of its parts. Beyond
+ * the size limit it only counts the bytes.
  */
 class ReplyBytes {
   private readonly scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
@@ -66,7 +66,7 @@ class ReplyBytes {
     this.add(Buffer.from(text))
   }
 
-  /** Adds bytes that must not change until `take`. It leaves space for the end of a line. */
+  /** Adds bytes, which must not change until `take`. Leaves space in `scratch` for a CRLF. */
   add(bytes: Buffer): void {
     const isCopied = bytes.length <= COPIED_BYTES_MAX && this.partsBytes <= this.bytesMax
     if (!isCopied || this.at + bytes.length + 2 > SCRATCH_BYTES) this.spill()
@@ -109,5 +109,5 @@ class ReplyBytes {
   }
 }
 
-/** Encoding a reply never waits, so all encoders of a thread share this buffer. */
+/** Encoding a reply is synchronous, so all encoders of a thread share this buffer. */
 export const replyBytes: ReplyBytes = /* @__PURE__ */ new ReplyBytes()

@@ -66,7 +66,7 @@ export class MultipleReplies {
   constructor(readonly replies: readonly RespReply[]) {}
 }
 
-/** An array, set or map of strings that are encoded already, which is the same in both versions. */
+/** An array, set or map of pre-encoded strings, which are the same in RESP2 and RESP3. */
 export class PackedStrings extends MultipleReplies {
   /** @param count The number of strings. Each entry of a map has two. */
   constructor(
@@ -83,9 +83,7 @@ export class Encoded {
   constructor(readonly bytes: Buffer) {}
 }
 
-/**
- * Says that there is no list. RESP2 has a null for arrays, which differs from the null for text.
- */
+/** A null array. In RESP2 it differs from the null for text. */
 export const NO_ARRAY = Object.freeze({ isNoArray: true })
 
 /**

@@ -1,10 +1,7 @@
 /** This many digits distinguish any two scores. */
 const DIGITS = 17
 
-/**
- * Formats a score as Redis 7.0 does, with C's `%.17g`: 3.1 becomes 3.1000000000000001, and infinity
- * `inf`.
- */
+/** Formats a score as Redis 7.0 does, with C's `%.17g`: 3.1 becomes 3.1000000000000001. */
 export function formatScore(score: number): string {
   return score === 0 ? '0' : formatNumber(score, DIGITS)
 }
@@ -28,10 +25,7 @@ export function formatNumber(score: number, digitsMax: number): string {
   return withoutZeros(`${sign}${digits.slice(0, exponent + 1)}.${digits.slice(exponent + 1)}`)
 }
 
-/**
- * Rounds as C does: a number halfway between two others becomes the even one. JavaScript takes the
- * larger.
- */
+/** Rounds halves to even, as C does. JavaScript rounds them away from zero. */
 function exponential(score: number, digitsMax: number): string {
   const text = score.toExponential(digitsMax - 1)
   if (!/5e/.test(score.toExponential(digitsMax))) return text

@@ -9,10 +9,7 @@ export interface TextLocation {
   readonly encoding: TextEncoding
   /** Advice other than saving the text again, as a clause. */
   readonly otherwise?: string | undefined
-  /**
-   * Whether the text may contain zero bytes, as a value may. Otherwise they show that it is not
-   * text.
-   */
+  /** Whether zero bytes are allowed, as in a value. Otherwise they show that it is not text. */
   readonly mayHaveZeros: boolean
 }
 

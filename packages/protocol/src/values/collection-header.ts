@@ -31,7 +31,7 @@ export interface CollectionSize {
   readonly bytes: number
 }
 
-/** @throws RangeError if the bytes are no header. */
+/** @throws RangeError if the bytes are not a header. */
 export function collectionSizeOf(header: Buffer): CollectionSize {
   if (header.length < HeaderField.summary) throw headerFault('shorter than its fixed part')
   if (header[HeaderField.version] !== HEADER_VERSION) {
@@ -44,7 +44,7 @@ export function collectionSizeOf(header: Buffer): CollectionSize {
   }
 }
 
-/** Returns the bytes with which the keys of a header's elements begin. */
+/** Returns the prefix that the keys of all of this collection's elements share. */
 export function generationPrefix(key: Buffer, header: Buffer): Buffer {
   const id = header.subarray(HeaderField.generation, HeaderField.latest)
   return colocatedKey(header.readUInt32BE(HeaderField.token), id, keyspaceIdOfKey(key))

@@ -11,10 +11,7 @@ export interface CounterTerms {
   /** Add only if the sum is at least `min` and at most `max`. Undefined: no bound. */
   readonly min?: string | undefined
   readonly max?: string | undefined
-  /**
-   * The expiry of a number that has none yet, in milliseconds since the Unix epoch; others keep
-   * theirs. Undefined: none.
-   */
+  /** The expiry for a number that has none yet, in milliseconds since the Unix epoch. */
   readonly expiryMs?: number | undefined
 }
 

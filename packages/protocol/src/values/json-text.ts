@@ -1,10 +1,10 @@
 import { parse, stringify } from 'lossless-json'
 
-/** `JSON.parse` is much faster, and can change a number only if the text matches this. */
+/** `JSON.parse` is much faster than `parseExactly`, and loses digits only if this matches. */
 const MAY_LOSE = /\d{16}|\de\+?\d/i
-/** That name as it is, or an escape of one of its characters. */
+/** Matches `__proto__`, or an escape that may stand for one of its characters. */
 const MAY_NAME_PROTO = /__proto__|\\u00[5-7]/
-/** A string of valid JSON, and the colon after it if it is a name. */
+/** A JSON string, and the colon after it if the string is a field name. */
 const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"(\s*:)?/g
 /** The maximum that `toPrecision` accepts. */
 const PRECISION_MAX = 100
@@ -22,7 +22,7 @@ export function readJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
   if (!MAY_LOSE.test(text)) return value
   if (!MAY_NAME_PROTO.test(text)) return parseExactly(text)
-  // The parser assigns each field, so it would lose `__proto__`. A dot protects the names.
+  // The parser assigns fields, and so would lose `__proto__`. Prefix each name with a dot.
   const marked = text.replace(STRING, (all, colon) => (colon ? `".${all.slice(1)}` : all))
   return unmarked(parseExactly(marked))
 }
@@ -41,10 +41,7 @@ function unmarked(value: unknown): unknown {
   return Object.fromEntries(fields.map(([name, each]) => [name.slice(1), unmarked(each)]))
 }
 
-/**
- * Like `JSON.stringify`, but writes a `bigint` with all its digits, which `readJson` restores.
- * Pure.
- */
+/** Like `JSON.stringify`, but writes a `bigint` with all its digits, for `readJson`. Pure. */
 export function writeJson(value: unknown): string {
   return stringify(value) ?? 'null'
 }

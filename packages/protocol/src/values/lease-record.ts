@@ -3,8 +3,9 @@ import { CassioError } from '../common/errors'
 import { pack, unpack } from './message-pack'
 
 /**
- * What the cluster stores about a lease: its sessions, oldest first. Only the last can be held. A
- * session stays until a keeper has deleted its keys. Pure.
+ * What the cluster stores about a lease: its sessions, oldest first. A session lasts from taking
+ * the lease's name until its end, and only the last session can be held. A session stays in the
+ * record until a node has deleted its keys. Pure.
  *
  *     held ── released, or silent ──> ended ────┐
  *       └──── taken again ──────────> replaced ─┴─ keys deleted twice ──> removed
@@ -22,7 +23,7 @@ export interface LeaseSession {
   readonly state: SessionState
   /** See `LeaseWriteParams.forget`. */
   readonly sequence: number
-  /** See `packSessionKeys`. They stay packed, because most heartbeats do not look at them. */
+  /** The keys, from `packSessionKeys`. They stay packed, as most heartbeats do not read them. */
   readonly keys: Buffer
 }
 

@@ -1,6 +1,6 @@
 /**
- * The value that a lock, semaphore or barrier stores under its key: a line of entries in the order
- * of their arrival. Those in front are admitted, the others wait. Pure.
+ * The value that a lock, semaphore or barrier stores under its key: a line (queue) with one entry
+ * per member, in order of arrival. The entries in front are admitted, the others wait. Pure.
  */
 export interface LockLine {
   readonly entries: readonly LockLineEntry[]
@@ -13,13 +13,13 @@ export interface LockLineEntry {
   /** 'shared' entries do not exclude each other. */
   readonly kind: 'alone' | 'shared'
   /**
-   * How many entries of the line are admitted: a semaphore's number, or 0 at a barrier. It serves
-   * only to show the line. Releases up to 0.4.0 do not store it.
+   * How many entries of the line are admitted: a semaphore's number, or 0 at a barrier. Used only
+   * for display. Releases up to 0.4.0 do not store it.
    */
   readonly seats?: number
   /** An entry whose `beat` stays the same for this long is removed. */
   readonly ttlMs: number
-  /** Rises as a sign of life. */
+  /** A counter that rises with each heartbeat. */
   readonly beat: number
   /** The member's own data, such as a leader's name. */
   readonly data?: unknown
@@ -52,7 +52,7 @@ export function updateLineEntry(
   return { ...line, entries }
 }
 
-/** The nodes, whose clocks decide on expiry, may differ by this much. */
+/** The nodes' clocks, which decide on expiry, may differ by this much. */
 const CLOCKS_APART_MS = 15_000
 
 /** How long a barrier remembers its rounds while no caller waits at it. */
@@ -76,7 +76,7 @@ export type LineEdit =
 /** @returns `line` itself if nothing changes; undefined when nothing is left that must be kept. */
 export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine | undefined {
   if ('join' in edit) {
-    // An earlier attempt may have left an entry, whose fencing token the member has not got.
+    // Replace any entry of an earlier attempt: the member never got its fencing token.
     const others = line?.entries.filter(({ id }) => id !== edit.join.id) ?? []
     return { ...line, entries: [...others, edit.join] }
   }

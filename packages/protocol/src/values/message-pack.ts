@@ -1,7 +1,7 @@
 /// <reference path="./msgpackr-in-script.d.ts" />
 
-// This build loads no native addon, evaluates no code, and does not share its extensions with other
-// users of the package.
+// This build of msgpackr loads no native addon, evaluates no code, and does not share its
+// extensions with other users of the package.
 import { Packr } from 'msgpackr/index-no-eval'
 import { Extension } from './packed-types'
 
@@ -10,7 +10,7 @@ export const ELEMENTS_MAX = 1_000_000
 /** How deeply arrays and maps may nest. */
 export const DEPTH_MAX = 64
 
-/** A message is copied out of a buffer above both this size and this multiple of its own. */
+/** `pack` copies a message out of a buffer above this size and `SHARED_TIMES_MAX` times its own. */
 const SHARED_BYTES_MAX = 64 * 1024
 const SHARED_TIMES_MAX = 16
 /** The size of the packer's buffer before it has grown. */
@@ -18,10 +18,10 @@ const FIRST_BUFFER_BYTES = 8 * 1024
 
 /** The decoder reads texts of up to this size without a TextDecoder. */
 const SHORT_TEXT_BYTES = 64
-/** The types of texts whose length takes one byte, and four. */
+/** MessagePack's types str 8 and str 32: texts whose length takes one byte, or four. */
 const TEXT_8 = 0xd9
 const TEXT_32 = 0xdb
-/** U+FEFF in UTF-8. */
+/** The byte order mark, U+FEFF, in UTF-8. */
 const MARK = [0xef, 0xbb, 0xbf] as const
 
 /**
@@ -39,7 +39,8 @@ const packr = new Packr({
 
 /**
  * Encodes plain data: a message, or what `storableForm` makes of a user's value.
- * @returns bytes that the caller may keep. They hold at most 64 KiB alive, or 16 times their size.
+ * @returns bytes that the caller may keep. They pin a buffer of at most 64 KiB, or 16 times their
+ * size.
  * @throws RangeError when the value is cyclic.
  */
 export function pack(value: unknown): Buffer {
@@ -47,13 +48,13 @@ export function pack(value: unknown): Buffer {
   const packed = packr.pack(value)
   const heldBytesMax = Math.max(SHARED_BYTES_MAX, SHARED_TIMES_MAX * packed.length)
   if (packed.buffer.byteLength <= heldBytesMax) return packed
-  // The packer has begun another large buffer for a small message, and would do so for ever.
+  // Once grown, the packer allocates only large buffers, so give it a small one again.
   if (packed.byteOffset === 0) packr.useBuffer(Buffer.allocUnsafeSlow(FIRST_BUFFER_BYTES))
   return Buffer.from(packed)
 }
 
 /**
- * Decodes bytes from outside, after `messagePackFault` has checked them.
+ * Decodes untrusted bytes, after `messagePackFault` has checked them.
  * @throws RangeError when they are not a valid message.
  */
 export function unpack(
@@ -84,14 +85,10 @@ export function messagePackFault(
   marked?: number[],
 ): string | undefined {
   const end = bytes.length
-  /**
-   * How many values are still to come at each level of nesting. A map counts its keys and its
-   * values.
-   */
+  /** How many values are still to come at each level. A map counts keys and values. */
   const pending: number[] = [1]
   /**
-   * The sum of `pending`. Each of these values takes at least one byte, so there cannot be more of
-   * them than bytes left.
+   * The sum of `pending`. Each value takes a byte or more, so this cannot exceed the bytes left.
    */
   let outstanding = 1
   let elements = 0
@@ -132,7 +129,7 @@ function losesMark(bytes: Buffer, at: number, next: number): boolean {
   return isMark && next - body > SHORT_TEXT_BYTES
 }
 
-/** Puts another mark in front of each text at these offsets, for the decoder to drop. */
+/** Puts a second byte order mark before each text at these offsets, for the decoder to drop. */
 function withSpareMarks(bytes: Buffer, offsets: readonly number[]): Buffer {
   const parts: Buffer[] = []
   let from = 0

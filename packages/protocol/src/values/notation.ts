@@ -3,8 +3,8 @@ import { ValueKind } from '../cells/cell'
 import { decodeValue, type EncodedValue, encodeValue } from './value'
 
 /**
- * Converts values to JSON without losing anything, for exports and HTTP. What JSON has no type for
- * becomes an object with one field whose name begins with $, as in the command's `--json`. Pure.
+ * Converts values to JSON without losing anything, for exports and HTTP. A value that JSON has no
+ * type for becomes an object with one field whose name begins with $, as in `cassio --json`. Pure.
  * @see docs/internals/formats/export.md
  */
 
@@ -14,7 +14,7 @@ const NAMES: ReadonlySet<string | undefined> = new Set([
   ...['$typed', '$undefined', '$object', '$raw'],
 ])
 
-/** Typed arrays by name, and the other types that consist of memory. */
+/** The constructors of typed arrays, ArrayBuffer and DataView, by name. */
 const MEMORY = Object.freeze({
   ArrayBuffer,
   DataView,
@@ -59,8 +59,8 @@ export function readValueNotation(notation: unknown): EncodedValue {
 }
 
 /**
- * Readable notation, if it restores exactly the same bytes; other programs may pack values
- * differently.
+ * Returns the readable notation if it restores exactly the same bytes, and otherwise `$raw`. Other
+ * programs may pack values differently.
  */
 function packedNotation(bytes: Buffer): unknown {
   try {
@@ -229,7 +229,7 @@ function wellFormed(text: string): string {
   throw new RangeError('a text has a lone surrogate, which UTF-8 cannot carry')
 }
 
-/** The value as text, cut off after enough of it to find it. */
+/** The value as text for an error message, cut off at 60 characters. */
 export function abbreviate(value: unknown): string {
   const text = JSON.stringify(value) ?? String(value)
   return text.length > 60 ? `${text.slice(0, 57)}...` : text

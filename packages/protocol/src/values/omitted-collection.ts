@@ -12,9 +12,9 @@ import { type CollectionSize, collectionSizeOf } from './collection-header'
 import { DataType, ITEMS_TYPE_AT } from './stored-items'
 
 /**
- * A collection that is too large to be one value is **omitted**: nodes send its type and size in
- * its place. These have the kind `dataType` and a format version that no stored value has. So
- * released SDKs accept the cell, and report that its value cannot be decoded.
+ * A collection that is too large to be one value is **omitted**: nodes send a placeholder with its
+ * type and size. The placeholder has the kind `dataType` and a format version that no stored value
+ * has. So released SDKs accept the cell, and report that its value cannot be decoded.
  * @see docs/internals/formats/data-types.md
  */
 const OMITTED_VERSION = 255
@@ -51,7 +51,7 @@ export function collectionInfoOf({ type, count, bytes }: CollectionSize): Collec
   return { type: name, count, bytes }
 }
 
-/** Returns the value that stands for an omitted collection. */
+/** Returns the placeholder for an omitted collection. */
 export function omittedValue({ type, count, bytes }: CollectionSize): Buffer {
   const value = Buffer.alloc(OMITTED_BYTES)
   value[0] = OMITTED_VERSION
@@ -61,7 +61,7 @@ export function omittedValue({ type, count, bytes }: CollectionSize): Buffer {
   return value
 }
 
-/** Returns a copy of a header's cell, which has no SERIAL record, with the collection omitted. */
+/** Copies a header cell, which must have no SERIAL record, with the placeholder as its value. */
 export function omittedCell(cell: Buffer): Buffer {
   const head = cell.subarray(0, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
   const copy = Buffer.concat([head, omittedValue(collectionSizeOf(cellValue(cell, 0)))])
@@ -106,8 +106,8 @@ export function checkNotOmitted(kind: number, value: Buffer, how?: string): void
 
 /**
  * Checks that a client may store a value. A program that copies keys with an earlier SDK does not
- * notice an omitted collection, and must not overwrite a key with what stands for it.
- * @returns undefined if it may, otherwise why not.
+ * notice an omitted collection, and must not overwrite a key with the placeholder.
+ * @returns undefined if the value may be stored, otherwise why not.
  */
 export function storedKindFault(kind: number, value: Buffer): string | undefined {
   if (kind > ValueKind.dataType) return 'unknown kind of value'

@@ -7,7 +7,7 @@ import { readHead, unpack } from './message-pack'
  * - Keys may be numbers. As property names 1 and "1" are the same, so one of two such entries would
  *   be lost.
  * - Whole numbers from 2^32 on are u64. Our own packer writes them as f64, and a `bigint` as i64.
- *   So a u64 that fits in a `number` becomes one.
+ *   So a u64 that fits in a `number` is read as a `number`.
  */
 
 const MAP_16 = 0xde

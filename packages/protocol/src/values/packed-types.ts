@@ -53,19 +53,13 @@ const TYPED_ARRAYS = [
 const ARRAY_BUFFER = 16
 const DATA_VIEW = 17
 
-/**
- * Returns the type of a typed array, whatever its class is called and whichever realm it comes
- * from.
- */
+/** Returns the type of a typed array, whatever its class name or realm. */
 const typedArrayName = Object.getOwnPropertyDescriptor(
   Object.getPrototypeOf(Uint8Array.prototype),
   Symbol.toStringTag,
 )!.get!
 
-/**
- * Replaces typed arrays before packing, because the packer recognises them only by their class
- * name.
- */
+/** Replaces typed arrays before packing, because the packer knows them only by class name. */
 export class PackedBinary {
   private constructor(readonly bytes: Buffer) {}
 
@@ -107,8 +101,9 @@ addExtension({
 })
 
 /**
- * Matches objects with a field `toJSON` that holds data. The packer would call that field unless
- * the object's `constructor` is its own `Object`, which another field or another realm prevents.
+ * Matches objects whose field `toJSON` holds data. The packer would try to call that field unless
+ * the object's `constructor` is the packer's `Object`, which is not so for an object from another
+ * realm, or with a field named `constructor`.
  */
 const WithToJsonField = Object.defineProperty(class {}, Symbol.hasInstance, {
   value: ({ toJSON }: { readonly toJSON?: unknown }) =>

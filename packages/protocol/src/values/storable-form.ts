@@ -13,13 +13,13 @@ import { DEPTH_MAX, ELEMENTS_MAX, unpack } from './message-pack'
 import { PackedBinary, PackedMap } from './packed-types'
 
 /**
- * Finds the parts of a value that MessagePack cannot carry before anything is sent, and names them
- * with their path. If they were stored as `{}`, the loss would be noticed only when the value is
- * read. Objects from another realm, such as those that Node.js's own modules create inside a test
- * runner, are recognised by what they are and not by their class. Pure.
+ * Finds the parts of a value that MessagePack cannot carry, before anything is sent, and reports
+ * their path. If they were stored as `{}`, the loss would be noticed only when the value is read.
+ * Objects from another realm, such as those that Node.js's own modules create inside a test runner,
+ * are recognised by their built-in type and not by their class. Pure.
  */
 
-/** The encoder recognises a date only by this class, whose instances the decoder creates. */
+/** The packer's own `Date` class, the only one that it recognises. Found by decoding a date. */
 const OwnDate = (unpack(Buffer.from([0xd6, 0xff, 0, 0, 0, 0])) as object).constructor as new (
   epochMs: number,
 ) => object
@@ -145,8 +145,8 @@ function formOfInstance(value: object, depth: number, budget: Budget): unknown {
 }
 
 /**
- * Whether an object without properties of its own is more than an empty object: a built-in one, or
- * an instance of a class with private state.
+ * Whether an object without enumerable properties still has state: a built-in object, or an
+ * instance of a class with private state.
  */
 function hidesState(value: object): boolean {
   if (Object.prototype.toString.call(value) !== '[object Object]') return true
@@ -155,8 +155,7 @@ function hidesState(value: object): boolean {
   while (prototype !== null) {
     const next: object | null = Object.getPrototypeOf(prototype)
     if (next === null) return false
-    // A prototype with more than a `constructor` has methods or getters, which must have some state
-    // to work on.
+    // A prototype with more than a `constructor` has methods or getters, which imply state.
     if (Reflect.ownKeys(prototype).length > 1) return true
     if (/#[\p{ID_Start}$_]/u.test(String(prototype.constructor))) return true
     prototype = next

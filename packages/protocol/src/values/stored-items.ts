@@ -11,7 +11,7 @@ export type DataType = (typeof DataType)[keyof typeof DataType]
  */
 export const ITEMS_VERSION = 1
 /**
- * Streams with consumer groups. Earlier releases of this program refuse to read them, and so cannot
+ * The version of streams with consumer groups. Earlier releases refuse to read it, and so cannot
  * lose the groups.
  */
 export const GROUPS_VERSION = 2

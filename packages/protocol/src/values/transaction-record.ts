@@ -4,25 +4,23 @@ import { pack, unpack } from './message-pack'
 import type { StoredValue } from './value'
 
 /**
- * A transaction record is a key of its own, which decides whether a transaction takes place. The
- * node of the transaction writes the new values there to commit it. Any other node can write that
- * the transaction is barred. The first of these writes counts.
+ * A transaction record is a key of its own, which decides whether a transaction takes effect. The
+ * transaction's coordinator commits by writing the new values there. Any other node can write that
+ * the transaction is barred, which aborts it. The first of these writes counts.
  *
- * A record serves one transaction after the other. It is used again once all keys have the values
- * of the transaction before. A transaction within one keyspace has its record there, so that it
- * needs only that one's home. Others have it in keyspace 0.
+ * A record serves one transaction after the other. It is reused once all keys have the values of
+ * the previous transaction. A transaction within one keyspace has its record there, so that it
+ * needs only that keyspace's home datacenters. Other transactions have their record in keyspace 0.
  *
  * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. A value is null for a
  * delete, and otherwise [bytes, kind, expiry], followed by true if it `isDeletion`. The renewal is
- * optional: [transaction, count]. Nodes of earlier releases ignore both, and drop them when they
- * write the record.
+ * optional: [transaction, count]. Nodes of earlier releases ignore `isDeletion` and the renewal,
+ * and drop them when they write the record.
  */
 export interface TransactionRecord {
-  /**
-   * Transactions named up to this moment will not take place, unless they were committed before.
-   */
+  /** Transactions whose ids have a time up to this are aborted, unless already committed. */
   readonly barred: Moment
-  /** The latest transaction that takes place. */
+  /** The latest committed transaction. */
   readonly transaction: StampText
   readonly writes: readonly KeyWrite[]
   /** The latest transaction that has renewed its locks, and how often. */

@@ -1,13 +1,13 @@
 /**
  * Allocates memory for large values that will be stored. It leaves space before and after the value
- * for the rest of the cell, so that the value need not be copied into one. For values of megabytes
- * such copies cost more than all other work, mainly because the garbage collector has to run after
- * every few of them.
+ * for the rest of the cell, so that the value need not be copied into a cell. For values of
+ * megabytes such copies cost more than all other work, mainly because the garbage collector has to
+ * run after every few of them.
  */
 const VALUE_BYTES_MIN = 64 * 1024
-/** A cell's header and a key of usual length. */
+/** Space for a cell's header and a key of usual length. */
 const BEFORE_BYTES = 512
-/** A SERIAL record of some 100 operations. */
+/** Space for a SERIAL record of some 100 operations. */
 const AFTER_BYTES = 4 * 1024
 
 /** Memory whose extra space has not been used yet. */

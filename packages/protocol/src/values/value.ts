@@ -15,11 +15,11 @@ export interface EncodedValue {
 /**
  * Encodes a value. Strings become UTF-8 text; Buffers and Uint8Arrays stay bytes, which are not
  * copied; anything else becomes MessagePack. The kind is stored with the bytes, so a value is read
- * as what it was.
+ * back with its original type.
  *
  * Exceptions: a Uint8Array is read as a Buffer, -0 as 0, and a hole in an array as undefined. An
  * instance of a class is read as a plain object of its own properties, or as what its `toJSON`
- * returns; if the class extends a built-in one such as Map, as an instance of that.
+ * returns. An instance of a subclass of a built-in class, such as Map, is read as that built-in.
  * @throws TypeError for a value that would change in other ways, which `storableForm` finds.
  */
 export function encodeValue(value: unknown): EncodedValue {
@@ -144,7 +144,7 @@ export interface GivenValue extends StoredValue {
 }
 
 /**
- * Stands for `expiryMs` in a value that a node writes without a given expiry. The value gets the
- * time to live of its keyspace, if there is one. It is never sent or stored.
+ * A placeholder for `expiryMs` in a value that a node writes without a given expiry. The value then
+ * gets its keyspace's time to live, if any. The placeholder is never sent or stored.
  */
 export const DEFAULT_EXPIRY = -1

@@ -2,12 +2,12 @@ import { readUint32, writeUint32 } from '../common/bytes'
 import { crc32 } from '../common/checksum'
 
 /**
- * A frame contains the messages that one side has written in one turn:
+ * A frame contains the messages that one side has written in one turn of its event loop:
  *
- *  0  u32  payload length
- *  4  u32  sequence: 1 for the first frame that a side sends on a connection, then rising
- *  8  u32  CRC-32 of the payload, seeded with the sequence
- * 12  payload: messages, each u32 body length, u8 type, body
+ *   0  u32  payload length
+ *   4  u32  sequence: 1 for the first frame that a side sends on a connection, then rising
+ *   8  u32  CRC-32 of the payload, seeded with the sequence
+ *  12  payload: messages, each u32 body length, u8 type, body
  *
  * A reader drops frames whose sequence is not above the last one, because a repeated or overtaken
  * frame must never take effect twice. Big-endian.
@@ -20,15 +20,12 @@ export const PREAMBLE = Buffer.from([0xca, 0x55, 0x10, 0x01])
 
 /** A writer collects frames in buffers of this size. A larger message gets a buffer of its own. */
 const CHUNK_BYTES = 64 * 1024
-/**
- * A frame ends when its payload exceeds this size, so that the reader can begin before everything
- * is sent.
- */
+/** A frame ends once its payload exceeds this, so that the reader can begin early. */
 const FRAME_TARGET_BYTES = 256 * 1024
 /** A reader allocates at most this many bytes for each byte of a frame that has arrived. */
 const GROWTH = 2
 
-/** Buffers that several writers use one after the other. Pure. */
+/** A pool of buffers that several writers share. Pure. */
 export class FrameMemory {
   private readonly free: Buffer[] = []
   private freeBytes = 0
@@ -58,10 +55,7 @@ export class FrameMemory {
  * is called.
  */
 export class FrameWriter {
-  /**
-   * The buffer that `begin` returned an offset into; valid until the next call of `begin` or
-   * `take`.
-   */
+  /** The buffer into which `begin` returns an offset; valid until the next `begin` or `take`. */
   buffer: Buffer = EMPTY
   private at = 0
   private frameAt = -1
@@ -71,7 +65,7 @@ export class FrameWriter {
   /** Buffers without free space. Frames in them may still be on their way. */
   private full: Buffer[] = []
 
-  /** @param memory For callers that call `reuse` or `abandon` after each `take`. */
+  /** @param memory Give a pool only if `reuse` or `abandon` is called after each `take`. */
   constructor(private readonly memory?: FrameMemory) {}
 
   /** How many bytes are waiting for `take`. */
@@ -120,10 +114,7 @@ export class FrameWriter {
     return taken
   }
 
-  /**
-   * Call this when the frames from the last `take` are no longer needed. Their memory is used
-   * again.
-   */
+  /** Recycles the memory of the frames from the last `take`. Call it when they are not needed. */
   reuse(): void {
     if (this.frameAt >= 0 || this.sealed.length > 0) return
     this.at = 0
@@ -172,8 +163,8 @@ const EMPTY = Buffer.alloc(0)
 
 /**
  * Receives messages as they arrive. The body is `buffer[from..to)`. The receiver may keep and
- * change it, but the buffer also contains other messages. This does not apply to `passing` types,
- * which are valid only during the call.
+ * change the body, but the buffer also contains other messages. Bodies of the reader's `passing`
+ * types are an exception: they are valid only during the call.
  */
 export type MessageSink = (type: number, buffer: Buffer, from: number, to: number) => void
 
@@ -183,10 +174,7 @@ export type MessageSink = (type: number, buffer: Buffer, from: number, to: numbe
 export class FrameReader {
   /** Describes the stream's first fault; undefined if it has none. */
   fault: string | undefined
-  /**
-   * How many frames were read. If this stays the same while `assembling`, the sender never
-   * completes its frame.
-   */
+  /** How many frames were read. If it stays the same while `assembling`, the sender has stalled. */
   frames = 0
   private sequence = 0
   private stopped = false
@@ -250,10 +238,7 @@ export class FrameReader {
     return chunk.length
   }
 
-  /**
-   * Whether all messages of the frame are of `passing` types. The checksum has not been verified
-   * yet.
-   */
+  /** Whether all messages of the frame are of `passing` types. Runs before the checksum test. */
   private passes(bytes: Buffer, from: number, end: number): boolean {
     if (this.passing.size === 0) return false
     let at = from

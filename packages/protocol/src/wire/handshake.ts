@@ -65,7 +65,7 @@ export class DiallerHandshake {
     }
     const claims = claimsOf(hello, challenge)
     const texts = [channelLine(hello, binding) + claims]
-    // Behind a proxy that ends TLS, there may be a node that knows nothing of channels.
+    // A node behind a proxy that ends TLS may be too old for `channelLine`, so try without it.
     if (hello.checksCertificate === true) texts.push(claims)
     const theirs = [challenge.proof, ...(challenge.proofsAlso ?? [])]
     const agreedText = (each: string) =>
@@ -116,7 +116,7 @@ export class DiallerHandshake {
 
 /** The side that accepted the connection. */
 export class AcceptorHandshake {
-  /** Set by `onProof` if the dialler has not proven the secret. The owner must check it. */
+  /** Set by `onProof` if the dialler sent a login instead of a proof. The owner must check it. */
   login: LoginClaim | undefined
   private hello: Hello | undefined
   private challenge: Challenge | undefined

@@ -1,4 +1,4 @@
-/** How much the newest answer counts in the usual time, as in TCP. */
+/** The weight of the newest answer in the moving average, as in TCP. */
 const NEWEST_SHARE = 1 / 8
 /** An answer is late if it takes this many times the usual time. */
 const LATE_FACTOR = 4
@@ -6,10 +6,10 @@ const LATE_FACTOR = 4
 const SILENCE_MS = 10_000
 
 /**
- * The time that another process usually takes to answer.
+ * Estimates the time that another process usually takes to answer.
  *
  * One request is timed at a time, until its answer comes, even if the answer is no longer needed.
- * If only needed answers counted, a process so slow that another one always answers first would
+ * If only needed answers counted, a process so slow that another process always answers first would
  * never be measured, and would seem the fastest. Pure.
  */
 export class LatencyEstimate {
@@ -40,7 +40,7 @@ export class LatencyEstimate {
     this.usualMs += (tookMs - this.usualMs) * (this.usualMs === 0 ? 1 : NEWEST_SHARE)
   }
 
-  /** Call this when an answer does not show the usual time. */
+  /** Stops timing a request whose answer would not show the usual time. */
   forget(requestId: number): void {
     if (requestId === this.requestId) this.requestId = undefined
   }

@@ -1,10 +1,10 @@
 /**
- * The message types, whose numbers never change, and the layouts of the hot ones. Control messages
- * are MessagePack.
+ * The message types, whose numbers never change, and the layouts of the hot-path messages. Control
+ * messages are MessagePack.
  *
  * Offsets are from the start of a message's body. A `deadline` is a float64 in the *receiver's*
  * monotonic milliseconds, which the sender knows from WELCOME and PONG. So the receiver can drop a
- * request that arrives late, even after it was itself stopped for a minute.
+ * request that arrives late, even after the receiver itself was stopped for a minute.
  * @see docs/internals/formats/wire.md
  */
 export const MessageType = Object.freeze({
@@ -43,8 +43,8 @@ export const MessageType = Object.freeze({
   NOT_FOUND: 19,
   WRITTEN: 20,
   /**
-   * Like FAULT, at the deadline of a PUT whose replicas may still confirm it. Its answer follows.
-   * Sent only to clients whose HELLO has `knowsOverdue`.
+   * Like FAULT, at the deadline of a PUT whose replicas may still confirm it. The final answer
+   * follows. Sent only to clients whose HELLO has `knowsOverdue`.
    */
   OVERDUE: 21,
 
@@ -65,7 +65,7 @@ export const MessageType = Object.freeze({
   SLICE: 41,
   /** From feature level 5 on: a WRITE or MUTATE for several replicas of another datacenter. */
   RELAY: 42,
-  /** u16 seat, then the WRITE_ACK of that replica. */
+  /** u16 seat (the replica's member number), then the WRITE_ACK of that replica. */
   RELAY_ACK: 43,
   /** From feature level 6 on: a step of Paxos. Answered by STEP_ACK or FAULT. */
   STEP: 44,
@@ -77,15 +77,15 @@ export const MessageType = Object.freeze({
  *
  * PUT: u32 id, u8 level, u32 epoch, f64 deadline, then the cell. A delete is a PUT of a tombstone.
  * With the flag clientStamp the cell has the client's own stamp. Otherwise the stamp's milliseconds
- * are a lower bound for the coordinator's stamp, because an earlier attempt may have got one up to
- * that; 0 means no bound. The expiry is a time to live in milliseconds, which the coordinator turns
- * into a point in time.
+ * are a lower bound for the coordinator's stamp, because an earlier attempt may have got a stamp up
+ * to that time; 0 means no bound. The expiry is a time to live in milliseconds, which the
+ * coordinator turns into a point in time.
  */
 export const Request = Object.freeze({ id: 0, level: 4, epoch: 5, deadline: 9, rest: 17 })
 
 /**
- * PONG. The hybrid time is that of the latest stamp that the node has issued or seen, or its wall
- * clock's. Clients send 0.
+ * PONG. `hybridMs` is the node's hybrid logical clock: its wall clock, or the latest stamp that it
+ * has issued or seen if that is later. Clients send 0.
  */
 export const Pong = Object.freeze({ token: 0, monotonicMs: 8, hybridMs: 16, bytes: 24 })
 
@@ -130,15 +130,13 @@ export const ReplicaRequest = Object.freeze({
   rest: 21,
 })
 export const ReadMode = Object.freeze({ stamp: 0, value: 1 })
-/** Where the cell of a WRITE comes from. It decides whether the repair cutoff refuses it. */
+/** Where the cell of a WRITE comes from. This decides whether the repair cutoff applies. */
 export const WriteMode = Object.freeze({
-  /** A client's write. No replica may have it yet. */
+  /** A client's write. Possibly no replica has it yet. */
   write: 0,
   /** A copy of what another replica holds, for read repair. */
   repair: 1,
-  /**
-   * A write that a coordinator kept for a replica that had missed it. No replica may have it yet.
-   */
+  /** A write that a coordinator kept for a replica that missed it. Possibly no replica has it. */
   hint: 2,
 })
 export type WriteMode = (typeof WriteMode)[keyof typeof WriteMode]
@@ -163,10 +161,7 @@ export const ReplicaOutcome = Object.freeze({
   none: 2,
   cell: 3,
   vote: 4,
-  /**
-   * A read repair that comes too late: all replicas have agreed on versions this old, so nothing
-   * was done.
-   */
+  /** A read repair that was ignored, because all replicas have agreed on versions this old. */
   proven: 5,
   /** Like `dominated`, but the newer version was written by a SERIAL operation. */
   serialStands: 6,
@@ -186,13 +181,14 @@ export const ReplicaOutcome = Object.freeze({
    */
   belowRepairCutoff: 136,
   /**
-   * A SERIAL operation on the key is in progress. Only writes with stamps above its ballot, which
-   * follows, are accepted.
+   * A SERIAL operation on the key is in progress. Only writes with stamps above its ballot are
+   * accepted. The ballot follows this outcome.
    */
   promised: 137,
   /**
-   * The replica lies outside the home, and has a plain cell that is newer than the last change in
-   * this atomic one. It takes its cell to the home.
+   * The replica lies outside the home datacenters, and this atomic cell would hide its plain cell,
+   * which is newer than the atomic cell's last change. The replica sends the plain cell to the
+   * home.
    */
   hides: 138,
   /** Only in RELAY_ACK: the replica's answer will not come. It may have applied the write. */
@@ -214,8 +210,8 @@ export interface Hello {
   readonly address?: string
   readonly generation?: number
   /**
-   * Peers only: a text that describes what the cluster is founded with. It must be equal for all
-   * founding members.
+   * Peers only: a description of the cluster's founding settings. It must be equal for all founding
+   * members.
    */
   readonly founding?: string
   readonly clusterId?: string
@@ -295,19 +291,16 @@ export interface Welcome {
   readonly hasNoSubscribers?: boolean
   /**
    * The highest feature level that the node supports; undefined means 0. Level 1 implies all the
-   * fields below. They get no additions: a new ability gets a level.
+   * fields below. Do not add more such fields: a new ability gets a feature level.
    */
   readonly featureLevelMax?: number
   /** The latest format of cluster maps that the node reads at level 0; undefined means 1. */
   readonly mapFormat?: number
   /** Whether the node knows SERIAL operations, and the cells that they write. */
   readonly isSerial?: boolean
-  /**
-   * Whether every member, including those that are down now, has been seen with a release that
-   * knows them.
-   */
+  /** Whether every member, even one that is down now, was seen knowing SERIAL operations. */
   readonly areAllSerial?: boolean
-  /** Whether the node passes on its promises about keys when their replicas change. */
+  /** Whether the node passes on its Paxos promises about keys when their replicas change. */
   readonly movesPromises?: boolean
   /** Whether the node knows the call `repair-sums`. */
   readonly sumsUp?: boolean
@@ -327,8 +320,5 @@ export interface Welcome {
 export const PROTOCOL_VERSION = 1
 /** The largest frame that is accepted before the handshake is done. */
 export const HANDSHAKE_FRAME_BYTES = 16 * 1024
-/**
- * How much larger than the largest value a frame may be: the largest key and the headers, rounded
- * up.
- */
+/** How much a frame may exceed the largest value: the largest key and headers, rounded up. */
 export const FRAME_OVERHEAD_BYTES = 128 * 1024

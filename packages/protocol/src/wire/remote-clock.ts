@@ -2,19 +2,16 @@
 const WINDOW_MS = 5_000
 
 /**
- * A lower bound for the monotonic clock of another process. Its readings arrive with WELCOME and
- * PONG. By the time one arrives, that clock has advanced by the travel time. So deadlines computed
- * from it are slightly too early, and the other process recognises a late request as late wherever
- * it was held up.
+ * A lower bound for the monotonic clock of another process. Readings of that clock arrive with
+ * WELCOME and PONG. By the time a reading arrives, the clock has advanced by the travel time. So
+ * deadlines computed from it are slightly too early, and the other process recognises a late
+ * request as late wherever the request was delayed.
  *
- * The fastest reading is the most exact one. A reading that waited in the socket of a stopped or
- * busy process must not make every request seem late.
+ * The fastest reading is the most exact, so it is used. A reading that waited in the socket of a
+ * stopped or busy process must not make every request seem late.
  */
 export class RemoteClock {
-  /**
-   * Remote minus local milliseconds, from the best reading of the current window and the one
-   * before.
-   */
+  /** Remote minus local milliseconds, from the best reading of the last two windows. */
   private offsetMs = 0
   private recentMs = Number.NEGATIVE_INFINITY
   private earlierMs = Number.NEGATIVE_INFINITY
@@ -34,9 +31,7 @@ export class RemoteClock {
     this.offsetMs = Math.max(this.recentMs, this.earlierMs)
   }
 
-  /**
-   * Call this when another process, with its own clock, may have taken the place of the first one.
-   */
+  /** Call this when the remote process may have been replaced by another with its own clock. */
   reset(): void {
     this.recentMs = Number.NEGATIVE_INFINITY
     this.earlierMs = Number.NEGATIVE_INFINITY

@@ -2,14 +2,15 @@ import { CELL_STAMP_AT, CellFlag, cellFlags } from '../cells/cell'
 import type { StampText } from '../cells/serial-record'
 
 /**
- * The name of a plain write that the client sends again because an earlier attempt may have taken
- * effect. All further attempts have the same name. It contains a time before the first attempt. A
- * PUT has it in the place of the stamp's tag, next to the time that the stamp must exceed:
+ * When the client repeats a plain write that may already have taken effect, it gives the write a
+ * name: a unique id, by which nodes recognise the repeat. All further attempts have the same name.
+ * The name consists of a time before the first attempt, and random bytes. A PUT carries it in the
+ * 16 bytes of its stamp, after the floor, the time that the new stamp must exceed:
  *
- *  0   6 B  that time, in milliseconds
- *  6   u16  65535
- *  8   u24  milliseconds between the name's time and that time
- * 11   5 B  random, but not 0
+ *   0   6 B  the floor, in milliseconds
+ *   6   u16  65535
+ *   8   u24  milliseconds between the name's time and the floor
+ *  11   5 B  random, but not 0
  *
  * Nodes that do not know such names overwrite them.
  */

@@ -46,7 +46,7 @@ export function parseTraceparent(text: string): TraceContext | undefined {
 }
 
 /**
- * Adds a `tracestate` to a context, unless it is invalid. A long one loses whole members.
+ * Adds a `tracestate` to a context, unless it is invalid. If it is too long, members are dropped.
  * @see https://www.w3.org/TR/trace-context/#tracestate-header
  */
 export function withTracestate(context: TraceContext, text = ''): TraceContext {

@@ -16,10 +16,7 @@ import type { RowChange } from '../view/tables'
 export interface SqlSubscription {
   /** The id to pass to `resume`. Callers with the same query share it. */
   readonly id: string
-  /**
-   * Call it when the caller's permissions change. If they no longer suffice, the listener gets
-   * 'error'.
-   */
+  /** Call it after a change of permissions. If access is lost, the listener gets 'error'. */
   recheck(access: SqlAccess | undefined): void
   /** May be called twice. */
   close(): void
@@ -35,7 +32,7 @@ interface Listener<Event> {
 /** The callers that follow the same data. Each has its own permissions. */
 export class Listeners<Event> {
   private readonly all = new Set<Listener<Event>>()
-  /** The first prefixes. A new schema may add those of tables that are hidden from a listener. */
+  /** The initial prefixes. Errors name only these: later ones could reveal a hidden table. */
   private readonly known: readonly string[]
 
   /** @param prefixes A listener needs the permission to read the keys with these prefixes. */
@@ -61,7 +58,7 @@ export class Listeners<Event> {
   }
 
   /**
-   * @param first An event for this listener alone.
+   * @param first An initial event, sent only to this listener.
    * @throws CassioError CASSIO_FORBIDDEN.
    */
   add(
@@ -83,9 +80,7 @@ export class Listeners<Event> {
     }
   }
 
-  /**
-   * Checks all listeners against other prefixes. A new schema can change which keys a query reads.
-   */
+  /** Rechecks all listeners against new prefixes: a new schema can change what a query reads. */
   setPrefixes(prefixes: readonly string[]): void {
     this.prefixes = prefixes
     for (const listener of [...this.all]) this.recheck(listener)
@@ -116,7 +111,7 @@ export class Listeners<Event> {
     try {
       if (this.all.has(listener)) listener.call(event)
     } catch {
-      // A listener that throws has missed an event. It must not disturb the view or the others.
+      // A listener that throws has missed an event. Drop it, without disturbing other listeners.
       this.remove(listener)
     }
   }
@@ -156,7 +151,6 @@ export class TableFeeds {
     }
   }
 
-  /** Ends the feeds of tables that the schema no longer has. */
   endDropped({ tables }: Schema): void {
     for (const [table, feed] of [...this.feeds]) {
       if (!tables.has(table)) feed.fail(invalid(`no such table: ${table}`))

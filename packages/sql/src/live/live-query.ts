@@ -12,7 +12,7 @@ const RANDOM_FUNCTIONS = ['random', 'randomblob']
 export interface QueryInstance {
   readonly values: readonly SqlValue[]
   result: LiveResult
-  /** The positions of the query's columns that the result has. Undefined: all. */
+  /** The indexes of the query's columns that the result includes. Undefined: all columns. */
   projection: readonly number[] | undefined
 }
 
@@ -22,14 +22,14 @@ export interface QueryInstance {
  */
 export class LiveQuery<Instance extends QueryInstance> {
   readonly compiled: CompiledStatement
-  /** Identifies each column across schemas, also among columns with the same name. */
+  /** An id for each result column that is stable across schemas, even if two share a name. */
   readonly columnIds: readonly string[]
   readonly instances = new Set<Instance>()
   private readonly byRows:
     | { plan: RowPlan; all: CompiledStatement; one: CompiledStatement }
     | undefined
   private readonly pairing: readonly number[]
-  /** The instances by the value that the plan's column must have; under '' those for any value. */
+  /** The instances by the value they require in `RowPlan.route`'s column. Under '': any value. */
   private readonly routes = new Map<string, Set<Instance>>()
 
   /** @throws CassioError CASSIO_INVALID, DatabaseError. */
@@ -58,7 +58,7 @@ export class LiveQuery<Instance extends QueryInstance> {
     this.byRows = this.compileByRows(planRows(compiled, tables))
   }
 
-  /** Whether `update` can be used. */
+  /** Whether the result can be updated row by row, with `update`. */
   get isIncremental(): boolean {
     return this.byRows !== undefined
   }
@@ -76,7 +76,7 @@ export class LiveQuery<Instance extends QueryInstance> {
     if (this.routes.get(route)?.size === 0) this.routes.delete(route)
   }
 
-  /** The instances whose rows a change may affect. */
+  /** The instances whose results a change may affect. */
   affectedBy({ before, after }: RowChange): Instance[] {
     const column = this.byRows!.plan.route?.column
     const rows = column === undefined ? [] : [before, after].filter((row) => row !== undefined)
@@ -105,7 +105,7 @@ export class LiveQuery<Instance extends QueryInstance> {
     result.replace(keyed, undefined)
   }
 
-  /** Runs the query for one row of the table. */
+  /** Reruns the query for the one table row with this primary key, and updates the result. */
   update(
     { values, result, projection }: QueryInstance,
     key: readonly SqlValue[],
@@ -135,9 +135,7 @@ export class LiveQuery<Instance extends QueryInstance> {
     }
   }
 
-  /**
-   * SQLite converts a parameter whose type is not the column's, so such an instance has no route.
-   */
+  /** The instance's key in `routes`: '' if SQLite would convert the parameter before comparing. */
   private routeOf({ values }: QueryInstance): string {
     const plan = this.byRows?.plan
     if (plan?.route === undefined) return ''

@@ -6,19 +6,19 @@ interface Entry {
   readonly values: Row
 }
 
-/** A caller can resume after this many changes, as in Corrosion, if they fit into `LOG_BYTES`. */
+/** How many changes are kept for callers that resume (as in Corrosion), within `LOG_BYTES`. */
 export const LOG_CHANGES = 500
 const LOG_BYTES = 8 * 1024 * 1024
 /** The memory of an entry or a change besides its values. */
 const OVERHEAD_BYTES = 120
 
 /**
- * The rows of a subscription, and their latest changes. Each row has an identity: its primary key
- * if it comes from one row of a table, else its values. Pure.
+ * The result rows of a subscription, and a log of their latest changes. A result row is identified
+ * by its primary key if it comes from one table row, and otherwise by its values. Pure.
  */
 export class LiveResult {
   changeId = 0
-  /** Whether the rows are in the order of the query. Single changes do not keep it. */
+  /** Whether the rows are in the query's order. `set` does not maintain the order. */
   isOrdered = true
   rowBytes = 0
   private entries = new Map<string, Entry>()
@@ -38,7 +38,6 @@ export class LiveResult {
     return this.rowBytes + this.logBytes + (2 * this.size + this.log.length) * OVERHEAD_BYTES
   }
 
-  /** Whether the rows have changes that `take` has not returned yet. */
   get hasPendingChanges(): boolean {
     return this.pending.length > 0
   }
@@ -51,7 +50,7 @@ export class LiveResult {
   set(identity: string, values: Row | undefined): void {
     const old = this.entries.get(identity)
     if (old === undefined && values === undefined) return
-    // The row may have moved even if the selected values are the same.
+    // The row's sort position may have changed, even if the selected values are the same.
     this.isOrdered = false
     if (values === undefined) {
       this.entries.delete(identity)
@@ -61,8 +60,8 @@ export class LiveResult {
   }
 
   /**
-   * Replaces all rows.
-   * @param pairing The columns by which a removed row and an added row count as an update.
+   * Replaces all rows, and records the differences as changes.
+   * @param pairing A removed and an added row that agree in these columns count as one update.
    */
   replace(rows: readonly (readonly [string, Row])[], pairing: readonly number[] | undefined): void {
     const old = this.entries
@@ -86,13 +85,13 @@ export class LiveResult {
     this.isOrdered = true
   }
 
-  /** Takes the current rows as the initial result, which has had no changes. */
+  /** Makes the current rows the initial result, and discards the changes that led to them. */
   begin(): void {
     this.pending = []
     this.changeId = this.firstChangeId
   }
 
-  /** Returns an empty result that cannot be resumed from any change of this one. */
+  /** Returns an empty result with higher change ids, so no caller can resume from an old id. */
   successor(): LiveResult {
     return new LiveResult(this.changeId + 1)
   }
@@ -134,7 +133,7 @@ export class LiveResult {
   }
 }
 
-/** Identifies rows by their values, and equal ones by their number among them. */
+/** Gives each row an identity: its values, plus a counter that tells duplicates apart. */
 export function byValues(rows: readonly SqlValue[][]): [string, Row][] {
   const counts = new Map<string, number>()
   return rows.map((values) => {

@@ -12,20 +12,20 @@ import type { CompiledStatement } from '../statements/compile'
 import { keyCondition } from '../view/table-rows'
 
 /**
- * How to update a result by looking at the changed rows alone.
+ * How to update a query's result by looking only at the changed rows.
  *
- * That is right if each row of the result comes from one row of a table, and depends on nothing
- * else. That holds for `SELECT … FROM table [WHERE …] [ORDER BY …]` with no
- * other SELECT, nothing that combines or counts rows, and no function that reads the time. All
- * other queries run again as a whole, which is slower but never wrong.
+ * That is correct if each result row comes from one table row, and depends on nothing else. This
+ * holds for `SELECT … FROM table [WHERE …] [ORDER BY …]` with no other SELECT, nothing that
+ * combines or counts rows, and no function that reads the time. Any other query is rerun in full,
+ * which is slower but never wrong.
  */
 export interface RowPlan {
   readonly table: Table
-  /** The query with the primary key after its own columns. */
+  /** The query, with the primary key's columns appended to its result columns. */
   readonly allSql: string
-  /** `allSql` for a single row, whose key follows the query's own parameters. */
+  /** `allSql` restricted to one row. The row's key is bound after the query's own parameters. */
   readonly oneSql: string
-  /** Set if the query finds only rows whose column equals a parameter. Both count from 0. */
+  /** Set if the query has a condition `column = parameter`. Both indexes count from 0. */
   readonly route: { readonly column: number; readonly parameter: number } | undefined
 }
 
@@ -80,7 +80,7 @@ function isOneTable(source: readonly SqlToken[], table: Table): boolean {
   return areNames && sqlNameOf(names[0]!) === asciiUpper(table.name)
 }
 
-/** Finds `column = parameter` among the conditions that AND joins. */
+/** Finds a condition `column = parameter` among the top-level AND terms of a WHERE clause. */
 function routeOf(
   where: readonly SqlToken[],
   { columns }: Table,
@@ -100,7 +100,7 @@ function routeOf(
   return undefined
 }
 
-/** @see https://sqlite.org/lang_expr.html#parameters */
+/** Numbers the parameters, from 0. @see https://sqlite.org/lang_expr.html#parameters */
 function numberParameters(tokens: readonly SqlToken[]): Map<SqlToken, number> {
   const numbers = new Map<SqlToken, number>()
   const named = new Map<string, number>()

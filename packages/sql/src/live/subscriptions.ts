@@ -16,7 +16,6 @@ import { Listeners, type SqlSubscription } from './listeners'
 import { LiveQuery, type QueryInstance } from './live-query'
 import { LiveResult } from './live-result'
 
-/** The parts of the engine that subscriptions use. */
 export interface SubscriptionsOwner extends Pick<ViewOwner, 'ports' | 'limits'> {
   /** @returns undefined while the view, or one of these tables, is being filled. */
   readyFor(tables: KeyTableNames): Statements | undefined
@@ -28,28 +27,28 @@ interface Subscription extends QueryInstance {
   readonly sql: string
   readonly tables: KeyTableNames
   columns: readonly string[]
-  /** Set if it keeps its first columns through new schemas: their `LiveQuery.columnIds`. */
+  /** With `keepsColumns`: the `LiveQuery.columnIds` to keep returning after schema changes. */
   readonly keptColumns: readonly string[] | undefined
-  /** Whether it has got other columns, so that its listeners need all rows again. */
+  /** Whether a new schema has changed the columns, so that the listeners need all rows again. */
   isRenewed: boolean
   readonly listeners: Listeners<SqlEvent>
   /** Undefined after a change of the schema, until the next run. */
   query: LiveQuery<Subscription> | undefined
   /** The earliest time for the next full run of the query. */
   notBeforeMs: number
-  /** Its share of `Subscriptions.bytes`. */
+  /** This subscription's share of `Subscriptions.bytes`. */
   bytes: number
   idleTimer: Timer | undefined
 }
 
 type Listener = (event: SqlEvent) => void
 
-/** After a full run that took t, the next one of that subscription waits for 10 t, or 50 ms. */
+/** A subscription's next full run waits 10 times as long as its last run took, at least 50 ms. */
 const PAUSE_FACTOR = 10
 const PAUSE_MS_MIN = 50
-/** A query that has read the time runs at this interval, also without changes. */
+/** A query that reads the clock is rerun at this interval, even without changes. */
 const CLOCK_MS = 1_000
-/** The time slice for full runs. A pause as long as the runs took follows it. */
+/** The time slice for full runs. After each slice, full runs pause for as long as it took. */
 const SLICE_MS = 20
 /** If a batch needs more single-row runs of a query than this, the query runs in full. */
 const ROW_RUNS_MAX = 10_000
@@ -57,9 +56,9 @@ const ROW_RUNS_MAX = 10_000
 const IDLE_MS = 60_000
 
 /**
- * Keeps the results of queries current. A change either updates the rows that it affects
- * immediately (`RowPlan`), or makes the subscription due for a full run, whose result is compared
- * with the last.
+ * Keeps the results of subscribed queries current. If a query has a `RowPlan`, a change updates the
+ * affected result rows immediately. Otherwise the subscription becomes due for a full run: the
+ * whole query runs again, and the new result is compared with the previous result.
  */
 export class Subscriptions {
   private readonly byName = new Map<string, Subscription>()
@@ -100,7 +99,7 @@ export class Subscriptions {
       const keepsColumns = params.keepsColumns === true
       const name = fingerprint([sql, Number(keepsColumns), ...values])
       live = this.byName.get(name)
-      // A new listener gets the present columns. The earlier subscription goes on without its name.
+      // A subscription that kept old columns is not shared: a new one takes its place in `byName`.
       if (live === undefined || (keepsColumns && !hasColumns(live, query))) {
         const keptColumns = keepsColumns ? query.columnIds : undefined
         live = this.open(statements, query, { name, values, tables, keptColumns }, deadline)
@@ -142,7 +141,7 @@ export class Subscriptions {
       }
     }
     for (const live of updated) {
-      // A full run will complete its changes.
+      // A subscription that is due publishes after its full run, which completes the changes.
       if (!this.due.has(live)) this.attempt(live, () => this.publish(live))
     }
     this.schedule()
@@ -196,7 +195,7 @@ export class Subscriptions {
     this.byName.set(live.name, live)
     this.byId.set(id, live)
     try {
-      // The query has its new instance by now, so ending an idle subscription cannot free it.
+      // `live` is already added to the query, so ending an idle subscription cannot free the query.
       if (this.size > limits.subscriptionsMax) this.endIdle()
       if (this.size > limits.subscriptionsMax) {
         const advice = 'Close some, or use another node.'
@@ -224,7 +223,7 @@ export class Subscriptions {
     return live.listeners.add(listener, access, first)
   }
 
-  /** A new listener gets the rows that a query would return now, in its order. */
+  /** Reruns the query if needed, so that a new listener gets current rows in the query's order. */
   private bringUpToDate(live: Subscription, statements: Statements, deadline: Deadline): void {
     if (live.result.isOrdered && !this.due.has(live)) return
     this.run(live, statements, deadline)
@@ -232,7 +231,7 @@ export class Subscriptions {
     this.schedule()
   }
 
-  /** @returns false if the rows are too many or too large, or a run has failed. */
+  /** Updates results row by row. Returns false if that exceeds a limit, or a run fails. */
   private update(
     statements: Statements,
     query: LiveQuery<Subscription>,
@@ -255,7 +254,7 @@ export class Subscriptions {
     try {
       return statements.guarded(this.deadline(), updateAll)
     } catch {
-      // The full runs find out whose parameters cause the error.
+      // Fall back to full runs, which end only the subscriptions whose parameters cause the error.
       return false
     }
   }
@@ -290,7 +289,7 @@ export class Subscriptions {
     return query
   }
 
-  /** Lets a subscription go on although a new schema has given its query other columns. */
+  /** Adapts a subscription to a new schema that has changed its query's columns. */
   private adapt(live: Subscription, query: LiveQuery<Subscription>): void {
     if (live.keptColumns === undefined) {
       live.columns = query.compiled.statement.columns
@@ -304,7 +303,7 @@ export class Subscriptions {
     throw columnsChanged()
   }
 
-  /** Sends the changes that a subscription has had. @throws if it has become too large. */
+  /** Sends a subscription's pending changes. @throws if its result has become too large. */
   private publish(live: Subscription): void {
     const { limits } = this.owner
     const { result } = live
@@ -371,7 +370,7 @@ export class Subscriptions {
     }
   }
 
-  /** The caller must add an instance, or `release` the query. */
+  /** Returns the shared compiled query. The caller must add an instance, or `release` it. */
   private queryFor(
     statements: Statements,
     sql: string,

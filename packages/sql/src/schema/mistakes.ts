@@ -1,6 +1,6 @@
 import { invalid } from '@cassiopeia/protocol'
 
-/** An error lists this many mistakes. A file that is not a schema has one in each statement. */
+/** The most mistakes that an error lists. A file that is not SQL has one in every statement. */
 const MISTAKES_MAX = 100
 
 /** Collects the mistakes of a schema, so that one error reports them all. */
@@ -11,12 +11,12 @@ export class Mistakes {
     return this.all.length >= MISTAKES_MAX
   }
 
-  /** @param place Goes in front of the message. */
+  /** @param place A prefix for the message that says where the mistake is. */
   add({ message, advice }: Error & { readonly advice?: string | undefined }, place = ''): void {
     if (!this.isFull) this.all.push({ message: place + message, advice })
   }
 
-  /** @throws CassioError CASSIO_INVALID if there are mistakes. Each has a line of its own. */
+  /** @throws CassioError CASSIO_INVALID if there are mistakes, listing one on each line. */
   check(): void {
     const { all } = this
     if (all.length === 0) return

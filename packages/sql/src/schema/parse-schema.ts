@@ -16,15 +16,15 @@ import type { Schema, StoredQuery, Table } from './schema'
 import { scratchGuard } from './scratch'
 
 const TABLES_MAX = 1_000
-/** Keys that begin with `sql/.` are not rows. The other names are SQLite's and the view's own. */
+/** Excludes a leading dot (`sql/.` keys are not rows), and names that SQLite or the view use. */
 const TABLE_NAME = /^(?!\.|sqlite_|cassio_|pragma_|jsonb?_(each|tree)$)\P{Cc}{1,128}$/iu
-/** Scripts have these statements around their tables. They say nothing about the tables. */
+/** SQL scripts often have these statements around their CREATEs. They define no tables. */
 const IGNORED_VERBS = ['PRAGMA', 'BEGIN', 'COMMIT', 'END', 'ANALYZE', 'VACUUM']
 /** The `.schema` of SQLite's shell prints these tables, which SQLite creates by itself. */
 const OWN_TABLES = /^SQLITE_(SEQUENCE|STAT\d)$/
 
 /**
- * Lets SQLite parse a schema, and checks that the cluster can store its tables.
+ * Has SQLite parse a schema, and checks that the cluster can store its tables.
  * @param scratch An empty database. It has the schema's tables afterwards.
  * @throws CassioError CASSIO_INVALID, with all mistakes and advice.
  */
@@ -36,8 +36,8 @@ export function parseSchema(sql: string, scratch: Database): Schema {
 }
 
 /**
- * Like `parseSchema`, but adds the mistakes of statements to a list.
- * @returns what could be read, and the names in upper case of the tables that have mistakes.
+ * Like `parseSchema`, but adds mistakes in statements to `mistakes` instead of throwing.
+ * @returns the part of the schema that was parsed, and the upper-case names of the faulty tables.
  */
 export function parseLeniently(
   sql: string,
@@ -74,7 +74,7 @@ class Parser {
   take(tokens: readonly SqlToken[]): void {
     const [verb, kind] = tokens.map(({ text }) => text).filter((text) => text !== 'UNIQUE')
     if (IGNORED_VERBS.includes(verb!) || (verb === 'INSERT' && this.hasRows)) return
-    // Scripts also show the tables that they have created.
+    // Scripts often SELECT from the tables that they have just created. Ignore that.
     if (verb === 'SELECT' && this.tables.size > 0) return
     this.hasRows ||= verb === 'INSERT'
     const name = nameIn(tokens)
@@ -86,7 +86,7 @@ class Parser {
     })
   }
 
-  /** SQLite creates a view without looking at the tables that it names. */
+  /** Compiles each view, because CREATE VIEW does not check the tables that the view names. */
   checkViews(): void {
     for (const [name, start] of this.viewStarts) {
       this.attempt(start, undefined, () => this.compile(`SELECT * FROM ${quoted(name)}`))
@@ -101,7 +101,7 @@ class Parser {
   private attempt(start: SqlToken, table: string | undefined, run: (to: Report) => void): void {
     if (this.scratch.isBroken || this.mistakes.isFull) return
     const report = (error: Error) => {
-      // The table's own mistake is reported already.
+      // Skip a follow-up error about a table whose own mistake was already reported.
       const missing = /^no such table: (?:main\.)?(.*)/.exec(error.message)?.[1]
       if (missing !== undefined && this.faulty.has(asciiUpper(missing))) return
       if (table !== undefined) this.faulty.add(table)
@@ -115,7 +115,7 @@ class Parser {
     }
   }
 
-  /** Scripts drop a table before they create it. Stored tables are never dropped by that. */
+  /** Scripts often DROP a table before its CREATE. Such a DROP is ignored, and deletes no data. */
   private checkDrop(name: string): void {
     const found = 'SELECT name FROM sqlite_schema WHERE upper(name) = ?'
     const [row] = this.scratch.run(found, [name])
@@ -149,7 +149,7 @@ class Parser {
     if (!TABLE_NAME.test(name)) report(wrongName(name, type))
     if (type === 'table') {
       tables.set(name, readTable(name, text, scratch, report))
-      // SQLite looks for the collations of a CHECK only now.
+      // SQLite looks up the collations in a CHECK only when it compiles a write.
       this.compile(`INSERT INTO ${quoted(name)} DEFAULT VALUES`)
     } else {
       const definition = definitionOf(tokens.slice(nameAt(tokens) + 1))
@@ -162,7 +162,7 @@ class Parser {
   }
 }
 
-/** Splits a schema at its semicolons, but for those in the body of a trigger. */
+/** Splits a schema into statements, and skips the statements in the body of a trigger. */
 function statementsIn(sql: string): SqlToken[][] {
   let isInTrigger = false
   return splitTokens(tokenizeSql(sql), ';', 0).filter((tokens) => {
@@ -173,7 +173,7 @@ function statementsIn(sql: string): SqlToken[][] {
   })
 }
 
-/** The position of the name in a CREATE or DROP. */
+/** The index of the token that has the name in a CREATE or DROP. */
 function nameAt(tokens: readonly SqlToken[]): number {
   let at = tokens[1]?.text === 'UNIQUE' ? 3 : 2
   if (tokens[at]?.text === 'IF') at += tokens[at + 1]?.text === 'NOT' ? 3 : 2

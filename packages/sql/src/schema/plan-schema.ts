@@ -7,9 +7,9 @@ const NEW_TABLE = 'Create a table with another name, copy the rows, and then dro
 const NEW_COLUMN = 'Add a column with another name, fill it by UPDATE, and then drop the old one.'
 
 /**
- * Finds the steps from one schema to the next. No step changes the meaning of a stored row, so none
- * has to rewrite rows, and views with either schema can work beside each other.
- * @param mistakes Gets each change that would alter the meaning of stored rows.
+ * Finds the steps from one schema to the next. No step changes the meaning of a stored row. So no
+ * rows are rewritten, and nodes and clients with either schema can work side by side.
+ * @param mistakes Receives each change that would alter the meaning of stored rows.
  */
 export function planSchema(from: Schema, to: Schema, mistakes: Mistakes): SqlSchemaPlan {
   const steps = viewSteps('drop', from, to)
@@ -31,7 +31,7 @@ export function dropsData({ action, kind }: SqlSchemaStep): boolean {
   return action === 'drop' && (kind === 'table' || kind === 'column')
 }
 
-/** Returns the next schema with what it must remember of the earlier ones. */
+/** Returns `to` with the history that old rows need: first defaults, and `hasLaterChecks`. */
 export function withHistory(from: Schema, to: Schema): Schema {
   const tables = new Map(to.tables)
   for (const [name, table] of to.tables) {
@@ -46,7 +46,8 @@ export function withHistory(from: Schema, to: Schema): Schema {
       hasLaterChecks ||= before !== undefined && column.checks.some(isNew)
       // A CHECK on a generated column tests the columns that it is computed from.
       hasLaterChecks ||= hasChecks && column.isGenerated && before?.definition !== column.definition
-      // Without a fill, no row that lacks the column has been shown.
+      // Stored rows that lack the column must keep the old `fill` as its value. If there was no
+      // `fill`, such rows were never visible, so the new default can apply.
       if (before?.fill === undefined || haveSameFill(before, column)) return column
       const { fill, isFillReal, firstDefault } = before
       return { ...column, fill, isFillReal, firstDefault }
@@ -63,7 +64,7 @@ export function haveSameKey(a: Table, b: Table): boolean {
   return keyOf(a) === keyOf(b)
 }
 
-/** Whether both columns hold the same values for the same stored ones. */
+/** Whether both definitions of a column turn a stored value into the same SQL value. */
 export function haveSameType(a: Column, b: Column): boolean {
   const typeOf = ({ affinity, isTyped, type, isGenerated }: Column) =>
     [affinity, isTyped && type !== 'ANY', isGenerated].join()
@@ -106,7 +107,7 @@ function changeMistake(table: string, old: Column, next: Column): Error | undefi
     return invalid(`${column} cannot be changed ${change}`, NEW_COLUMN)
   }
   if (!old.isNullable || next.isNullable) return undefined
-  // Views would have to skip a row with NULL that is written during the change.
+  // A row with NULL could still be written during the change, and would then have to be hidden.
   return invalid(
     `${column} cannot become NOT NULL`,
     `Add CHECK (${next.name} IS NOT NULL) instead.`,

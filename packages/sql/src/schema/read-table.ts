@@ -13,11 +13,11 @@ import { prefixOf } from '../rows'
 import type { Affinity, Collation, Column, Table, Unique } from './schema'
 import { scratchGuard } from './scratch'
 
-/** Describes tables and indexes that a scratch database has, from its pragmas and their tokens. */
+/** Builds `Table` descriptions from a scratch database's pragmas and the statements' tokens. */
 
 const CONSTRAINTS = ['CONSTRAINT', 'PRIMARY', 'CHECK', 'UNIQUE', 'FOREIGN']
 
-/** Takes a mistake after which the table can still be examined. */
+/** Reports a mistake that does not stop the rest of the table from being read. */
 export type Report = (mistake: Error) => void
 
 type ColumnRow = [
@@ -29,7 +29,7 @@ type ColumnRow = [
   hidden: number,
 ]
 
-/** A value that a default stores. */
+/** The value that a constant default stores. */
 interface Constant {
   readonly value: SqlValue
   readonly isReal: boolean
@@ -80,7 +80,7 @@ export function readTable(name: string, sql: string, scratch: Database, report: 
   }
 }
 
-/** @returns the table with this index. */
+/** Returns a copy of the table with this index added. */
 export function withIndex(table: Table, name: string, sql: string, scratch: Database): Table {
   const tokens = tokenizeSql(sql)
   const isUnique = tokens[1]!.text === 'UNIQUE'
@@ -98,12 +98,12 @@ export function withIndex(table: Table, name: string, sql: string, scratch: Data
   return { ...table, indexes, uniques: [...table.uniques, unique] }
 }
 
-/** The tokens without spaces, comments, quotes around names and case. */
+/** Normalizes tokens for comparison: single spaces, upper case, no comments or name quotes. */
 export function definitionOf(tokens: readonly SqlToken[]): string {
   return tokens.map((token) => (token.kind === 'name' ? sqlNameOf(token) : token.text)).join(' ')
 }
 
-/** The fields of a column that say which value it has in a row that lacks it. */
+/** Computes `Column.fill` (the value for stored rows that lack the column) and related fields. */
 export function fillOf(
   column: Pick<Column, 'type' | 'isTyped' | 'isNullable' | 'affinity'>,
   firstDefault: string | null,
@@ -170,7 +170,7 @@ function affinityOf(type: string): Affinity {
   return /REAL|FLOA|DOUB/.test(type) ? 'REAL' : 'NUMERIC'
 }
 
-/** @returns undefined if the default does not always store the same value. */
+/** Evaluates a default. Returns undefined if it does not always yield the same value. */
 function constantOf(
   expression: string,
   { type, isTyped, affinity }: Pick<Column, 'type' | 'isTyped' | 'affinity'>,
@@ -201,7 +201,7 @@ function constantOf(
   }
 }
 
-/** SQLite takes a name after DEFAULT as text, as in `DEFAULT ""`. @returns that text. */
+/** SQLite treats an identifier after DEFAULT as text, as in `DEFAULT ""`. Returns that text. */
 export function textOfName(expression: string): string | undefined {
   const [token, more] = tokenizeSql(expression)
   if (token === undefined || more !== undefined) return undefined
@@ -215,7 +215,7 @@ export function textOfName(expression: string): string | undefined {
   return token.text.slice(1, -1).replaceAll(closer + closer, closer)
 }
 
-/** @param terms The text of each part, if some may be expressions. */
+/** Lists an index's columns. `terms` has the SQL of each, which is needed for expressions. */
 function partsOf(index: string, scratch: Database, terms: readonly string[] = []): Unique['parts'] {
   const sql = 'SELECT cid, name, upper(coll) FROM pragma_index_xinfo(?) WHERE key ORDER BY seqno'
   const rows = scratch.run(sql, [index]) as [number, string | null, Collation][]

@@ -5,23 +5,23 @@ export type Affinity = 'INTEGER' | 'REAL' | 'NUMERIC' | 'TEXT' | 'BLOB'
 export type Collation = 'BINARY' | 'NOCASE' | 'RTRIM'
 
 export interface Column extends SqlColumnInfo {
-  /** The tokens of its definition, without spaces, comments and case. */
+  /** The column's definition after its name, normalized by `definitionOf`. */
   readonly definition: string
-  /** The tokens of each of its CHECKs. */
+  /** The normalized expression of each CHECK on the column. */
   readonly checks: readonly string[]
   readonly affinity: Affinity
   readonly collation: Collation
-  /** Whether it holds only values of its type, as a rowid and the columns of STRICT tables do. */
+  /** Whether the column takes only values of its type, like a rowid or in a STRICT table. */
   readonly isTyped: boolean
-  /** Each view computes a generated column, so it is not stored. */
+  /** A generated column is not stored in the cluster: each SQLite copy computes it. */
   readonly isGenerated: boolean
   /** The column's value in a stored row that lacks it. Undefined if such a row is invalid. */
   readonly fill: SqlValue | undefined
   /** Whether `fill` has the storage class REAL. */
   readonly isFillReal: boolean
-  /** The default that `fill` comes from: the one with which the column was added. */
+  /** The default that `fill` comes from: the column's default when the column was added. */
   readonly firstDefault: string | null
-  /** Whether the default differs from one INSERT to the next, as the time does. */
+  /** Whether the default differs from one INSERT to the next, like CURRENT_TIMESTAMP. */
   readonly hasVaryingDefault: boolean
 }
 
@@ -51,7 +51,7 @@ export interface UniquePart {
 
 export interface Table {
   readonly name: string
-  /** The prefix of its keys. */
+  /** The prefix of the keys of the table's rows. */
   readonly prefix: string
   readonly sql: string
   readonly columns: readonly Column[]
@@ -59,13 +59,13 @@ export interface Table {
   readonly key: readonly number[]
   /** How the primary key compares each of its columns. */
   readonly keyCollations: readonly Collation[]
-  /** The tokens of the table's constraints. */
+  /** The table constraints, normalized by `definitionOf`. */
   readonly constraints: string
-  /** The tokens of each CHECK among them. */
+  /** The normalized expression of each CHECK among the table constraints. */
   readonly checks: readonly string[]
-  /** Whether it has got a CHECK on columns that it had before, which a stored row may violate. */
+  /** Whether a CHECK was added to existing columns, so that stored rows may violate it. */
   readonly hasLaterChecks: boolean
-  /** The tokens of its options: STRICT and WITHOUT ROWID. */
+  /** The normalized table options: STRICT and WITHOUT ROWID. */
   readonly options: string
   readonly indexes: readonly Index[]
   readonly uniques: readonly Unique[]
@@ -74,7 +74,7 @@ export interface Table {
   readonly references: readonly string[]
 }
 
-/** A CREATE VIEW. The name `View` belongs to a node's copy of the tables. */
+/** A CREATE VIEW. It is not called `View`, because that class is the SQLite copy of the tables. */
 export interface StoredQuery {
   readonly name: string
   readonly sql: string

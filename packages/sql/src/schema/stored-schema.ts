@@ -7,14 +7,16 @@ import { fillOf, textOfName } from './read-table'
 import type { Column, Schema, Table } from './schema'
 
 /**
- * The value of `sql/.schema`: see docs/internals/formats/sql.md.
+ * Encodes the value of `sql/.schema`: see docs/internals/formats/sql.md.
  *
- * Version 1 is the schema's text. It is written whenever 0.2.0 would give it the same meaning.
+ * Version 1 is the schema's plain text. It is used whenever release 0.2.0 would interpret that text
+ * as this release does.
  *
- * Version 2 must stop the views of 0.2.0, which may run in any client. A text that they cannot
- * parse would not do: they keep their last schema then, and go on writing by it. So the value is a
- * schema that they accept, but whose one table they fail to open. That ends a view with SQLite's
- * message, which quotes the name of the missing collation. The real schema follows in a comment.
+ * Version 2 must stop SQL views of release 0.2.0, which may run in any client. An unparsable text
+ * would not stop them: they would keep their last schema, and go on writing with it. So the value
+ * is a schema that 0.2.0 parses, but whose only table has an unknown collation and cannot be
+ * opened. The view then ends with SQLite's error, which quotes the collation's name, and that name
+ * tells the user to upgrade. The real schema follows in an SQL comment.
  */
 
 const VERSION = 2
@@ -27,13 +29,13 @@ const STORED_BYTES_MAX = SQL_BYTES_MAX - 1024
 
 interface Stored {
   readonly sql: string
-  /** The columns whose default has changed, each with its first one. */
+  /** The columns whose default has changed, each with its original default. */
   readonly firstDefaults: readonly (readonly [table: string, column: string, sql: string | null])[]
   /** The tables whose `hasLaterChecks` is set. */
   readonly laterChecks: readonly string[]
 }
 
-/** @throws CassioError CASSIO_INVALID if the schema is too large for its version. */
+/** @throws CassioError CASSIO_INVALID if the encoded schema is too large. */
 export function encodeSchema(schema: Schema): Buffer {
   if (isVersion1(schema)) return Buffer.from(schema.sql)
   const json = JSON.stringify(storedOf(schema))
@@ -44,8 +46,8 @@ export function encodeSchema(schema: Schema): Buffer {
 
 /**
  * @param scratch An empty database.
- * @throws CassioError CASSIO_INVALID if the value is not a schema; CASSIO_REFUSED if it is one of a
- *   later release.
+ * @throws CassioError CASSIO_INVALID if the value is not a schema; CASSIO_REFUSED if a later
+ * release wrote it.
  */
 export function decodeSchema(bytes: Buffer, scratch: Database): Schema {
   const text = bytes.toString('utf8')
@@ -69,7 +71,7 @@ export function decodeSchema(bytes: Buffer, scratch: Database): Schema {
   return { ...schema, tables }
 }
 
-/** Whether 0.2.0 accepts the schema, and reads all rows as this release does. */
+/** Whether release 0.2.0 accepts the schema, and reads all rows as this release does. */
 export function isVersion1(schema: Schema): boolean {
   const { firstDefaults, laterChecks } = storedOf(schema)
   return (

@@ -2,13 +2,13 @@ import type { SqlPorts } from '../ports'
 import { withMetering } from './metering'
 
 /**
- * Runs SQLite's official WebAssembly file without the JavaScript that comes with it. That is an ES
- * module of half a megabyte, which starts asynchronously, emulates a file system, and reads the
- * clock by itself. Here the file gets memory, the time and a random seed from the ports. All other
- * system calls fail, so no statement can reach a file.
+ * Runs SQLite's official WebAssembly binary without its JavaScript glue. The glue is an ES module
+ * of half a megabyte, which starts asynchronously, emulates a file system, and reads the clock by
+ * itself. Here the binary gets only memory, and the time and a random seed from `SqlPorts`. All
+ * other system calls fail, so no statement can reach a file.
  */
 
-/** The type definitions of Node.js lack `WebAssembly`, because they expect those of browsers. */
+/** The parts of `WebAssembly` that we use. Node's type definitions leave them to the DOM's. */
 interface Api {
   readonly Module: {
     new (bytes: Uint8Array): object
@@ -34,13 +34,13 @@ type Exports = Readonly<Record<string, unknown>>
 const { WebAssembly: wasm } = globalThis as unknown as { readonly WebAssembly: Api }
 
 const PAGE_BYTES = 65_536
-/** The sizes that the file was built for. */
+/** The memory sizes that the binary was built for. */
 const PAGES = { initial: 128, maximum: 32_768 }
 /** Memory grows by at least this much, because each growth replaces the buffer. */
 const GROWTH_BYTES = 4 * 1024 * 1024
 const ENOSYS = 52
 const RANDOM_FD = 3
-/** The loop iterations between two calls of `onTick`: a millisecond at most. */
+/** The loop iterations between two calls of `onTick`, which take a millisecond at most. */
 const FUEL_PER_TICK = 100_000
 
 export const I32 = 0x7f
@@ -53,7 +53,7 @@ export function compile(binary: Uint8Array): object {
 /** One instance of SQLite, with a memory of its own. */
 export class WasmHost {
   readonly exports: Exports
-  /** The memory. It is replaced when it grows, so do not keep it across a call of SQLite. */
+  /** SQLite's memory. Growth replaces this Buffer, so do not keep it across a call into SQLite. */
   heap: Buffer
   heapBytesMax = Number.POSITIVE_INFINITY
   clockReads = 0
@@ -77,12 +77,12 @@ export class WasmHost {
     ;(this.exports.__wasm_call_ctors as () => void)()
   }
 
-  /** Reads text that ends with a zero byte. A null pointer is empty. */
+  /** Reads a C string. A null pointer yields ''. */
   text(at: number): string {
     return at === 0 ? '' : this.heap.toString('utf8', at, this.heap.indexOf(0, at))
   }
 
-  /** Makes a function pointer. Only functions of a module can be one, so this builds a module. */
+  /** Returns a C pointer to `run`. That needs a WebAssembly function, so a tiny module wraps it. */
   pointerTo(run: (...values: never[]) => unknown, takes: number[], returns: number[]): number {
     const type = [1, 0x60, takes.length, ...takes, returns.length, ...returns]
     const header = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0]
@@ -125,10 +125,10 @@ export class WasmHost {
         return 0
       },
       environ_get: () => 0,
-      // Nodes may be in different zones, so 'localtime' fails with "local time unavailable".
+      // Nodes may be in different time zones, so 'localtime' is made to fail.
       _tzset_js: () => {},
       _localtime_js: () => 1,
-      // SQLite seeds its generator from this one file.
+      // The only file that can be opened. SQLite reads its random seed from it.
       __syscall_openat: (_directory: number, path: number) =>
         this.text(path) === '/dev/urandom' ? RANDOM_FD : -ENOSYS,
       fd_read: (_fd: number, vector: number, _count: number, readAt: number) => {

@@ -1,13 +1,13 @@
 /**
- * Rewrites a WebAssembly file so that the host can stop it anywhere. Pure.
+ * Rewrites a WebAssembly binary so that the host can stop it anywhere. Pure.
  *
- * SQLite asks its progress handler only between the rows of a statement, and a thread cannot be
- * interrupted from outside without ending it. So the code gets a counter of fuel. Each pass through
- * a loop takes one unit, and a copy or fill of memory one for 16 bytes. When the fuel is used up,
- * the next loop calls the host, which returns new fuel or throws.
+ * SQLite calls its progress handler only between the rows of a statement, and a thread cannot be
+ * interrupted from outside without ending it. So the code gets a fuel counter. Each loop iteration
+ * costs one unit, and a memory copy or fill costs one unit per 16 bytes. When the fuel is used up,
+ * the next loop iteration calls the host, which returns new fuel or throws.
  *
- * The host's function has the type `() => i32`, and must be the first that is added to the table of
- * functions. An import would change the number of every function in the file.
+ * The host's function has the type `() => i32`, and must be the first entry that is added to the
+ * function table. It is not an import, because that would renumber every function in the binary.
  *
  * @see https://webassembly.github.io/spec/core/binary/
  */
@@ -29,14 +29,14 @@ const Op = {
   shiftRight: 0x76,
   extended: 0xfc,
 } as const
-/** Instructions that follow `Op.extended`. The lower ones convert numbers. */
+/** The opcodes that follow `Op.extended`. Those up to `conversionLast` convert numbers. */
 const Extended = { conversionLast: 7, copy: 10, fill: 11 } as const
 const HEADER_BYTES = 8
 const NO_RESULT = 0x40
 const RETURNS_I32 = [0x60, 0, 1, 0x7f]
 const MUTABLE_I32 = [0x7f, 1, Op.const, 0, Op.end]
 
-/** How many numbers follow an instruction, for ranges of instructions. */
+/** For each range of opcodes: [first, last, the number of LEB128 operands]. */
 const OPERAND_COUNTS = [
   [0x00, 0x01, 0],
   [0x02, 0x04, 1],
@@ -76,7 +76,6 @@ class Reader {
   }
 }
 
-/** The code that is inserted. */
 interface Meters {
   readonly inLoop: Uint8Array
   readonly beforeCopy: Uint8Array
@@ -84,7 +83,7 @@ interface Meters {
 
 /**
  * @param binary Must define its own table and globals, and import none.
- * @throws Error if the file has an instruction that is not known here.
+ * @throws Error if the binary has an unknown instruction.
  */
 export function withMetering(binary: Uint8Array): Uint8Array {
   const sections = new Map<number, Uint8Array>()
@@ -101,7 +100,7 @@ export function withMetering(binary: Uint8Array): Uint8Array {
   const refuelType = append(Section.type, RETURNS_I32)
   const fuel = append(Section.global, MUTABLE_I32)
   const length = append(Section.global, MUTABLE_I32)
-  // The number of tables, the type of the first, and whether it has a maximum precede its size.
+  // The host's function gets the index that equals the table's initial size, 3 bytes in.
   const refuel = encoded(new Reader(sections.get(Section.table)!.subarray(3)).number())
   const [getFuel, setFuel] = [Op.globalGet, Op.globalSet].map((op) => [op, ...fuel])
   const inLoop = [
@@ -141,7 +140,7 @@ function meterFunction(body: Uint8Array, meters: Meters, operandCounts: Int8Arra
     parts.push(body.subarray(copiedTo, at), meter)
     copiedTo = at
   }
-  // Each group of local variables has a count and a type.
+  // Skip the declarations of locals. Each is a count and a type.
   for (let left = 2 * code.number(); left > 0; left -= 1) code.number()
   while (code.at < body.length) {
     const start = code.at
@@ -166,7 +165,7 @@ function meterFunction(body: Uint8Array, meters: Meters, operandCounts: Int8Arra
   return parts
 }
 
-/** A number that is not negative, in a form that is valid as signed and as unsigned LEB128. */
+/** Encodes a non-negative number so that it is valid as both signed and unsigned LEB128. */
 function encoded(value: number): Uint8Array {
   const bytes: number[] = []
   let rest = value

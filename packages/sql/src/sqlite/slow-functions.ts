@@ -3,16 +3,15 @@ import { I32, type WasmHost } from './host'
 
 /**
  * Makes SQLite's quadratic functions interruptible. Their time grows with the product of two
- * lengths: `instr` on megabytes can take many minutes.
+ * argument lengths: `instr` on megabytes can take many minutes.
  *
- * The host can stop SQLite anywhere (metering.ts), but the instance is unusable afterwards, and its
- * view would have to be filled again. So a call with large arguments runs in a spare instance that
- * has no tables, and only that one is lost. Both instances have the same code, so the results are
- * the same.
+ * The host can stop SQLite anywhere (metering.ts), but that breaks the WebAssembly instance, and
+ * all tables would have to be loaded again. So a call with large arguments runs in a spare instance
+ * without tables, and only the spare is lost. Both have the same code, so the results are the same.
  *
- * `sqlite3_create_function` cannot do this: the built-in function would be out of reach for small
- * calls, and LIKE would no longer use indexes. The pointers in SQLite's own list of functions are
- * replaced instead.
+ * `sqlite3_create_function` cannot do this: small calls could no longer reach the built-in
+ * function, and LIKE would no longer use indexes. Instead we patch the pointers in SQLite's own
+ * list of functions.
  */
 
 /** An instance with an open database. */
@@ -23,15 +22,12 @@ export interface Instance {
 }
 
 const NAMES = 'instr replace like glob trim ltrim rtrim unhex json_patch jsonb_patch'.split(' ')
-/**
- * A call runs in the main instance if the product of its first two lengths is at most this: some 30
- * ms.
- */
+/** The largest product of argument lengths that stays in the main instance: some 30 ms of work. */
 const STEPS_IN_PLACE_MAX = 2 ** 23
-/** The 32-bit words of `struct FuncDef` in sqliteInt.h. */
+/** The offsets, in 32-bit words, of the fields of `struct FuncDef` in sqliteInt.h. */
 const FuncDef = { argumentCount: 0, flags: 1, call: 4, name: 8 } as const
 const FLAG_BUILT_IN = 0x80_0000
-/** SQLite's static data lies within this many bytes of memory. */
+/** SQLite's static data lies within this many bytes from the start of memory. */
 const STATIC_BYTES = 1024 * 1024
 const JSON_SUBTYPE = 74
 
@@ -63,7 +59,7 @@ class SlowFunctions {
     private readonly isLate: () => boolean | undefined,
   ) {}
 
-  /** Returns the pointer that replaces that of a built-in function. */
+  /** Returns a pointer to a wrapper for the built-in function at the pointer `builtIn`. */
   wrap(name: string, builtIn: number): number {
     const { c, host } = this.main
     const run = host.functionAt(builtIn)
@@ -133,10 +129,7 @@ class SlowFunctions {
     return withCopy(spare, bytes, (at) => bind(statement, index, at, bytes.length, C.transient))
   }
 
-  /**
-   * Makes a value of the spare instance the result of the call. No wrapped function returns a
-   * float.
-   */
+  /** Copies the spare's result to the main instance. No wrapped function returns a float. */
   private setResult(spare: Instance, context: number, value: number): void {
     const [from, to] = [spare.c, this.main.c]
     const type = from.sqlite3_value_type(value)
@@ -152,10 +145,10 @@ class SlowFunctions {
 
 class Stop extends Error {}
 
-/** Finds a function in SQLite's list, by its name. @returns indexes of words. */
+/** Finds the `FuncDef` structs with this name. Returns their indexes in `words`. */
 function definitionsOf(name: string, bytes: Buffer, words: Uint32Array): number[] {
   const found: number[] = []
-  // The linker may have merged the name with the end of a longer text.
+  // The linker may have merged the name into the tail of a longer string, so try every match.
   const text = `${name}\0`
   for (let nameAt = bytes.indexOf(text); nameAt >= 0; nameAt = bytes.indexOf(text, nameAt + 1)) {
     for (let i = words.indexOf(nameAt); i >= 0; i = words.indexOf(nameAt, i + 1)) {
@@ -167,14 +160,14 @@ function definitionsOf(name: string, bytes: Buffer, words: Uint32Array): number[
   return found
 }
 
-/** The bytes of a text or BLOB, until the next call of the instance. Undefined without memory. */
+/** A text's or BLOB's bytes, valid until the next call into SQLite. Undefined: out of memory. */
 function contentOf({ c, host }: Instance, value: number): Buffer | undefined {
   const at = c.sqlite3_value_blob(value)
   const length = c.sqlite3_value_bytes(value)
   return at === 0 && length > 0 ? undefined : host.heap.subarray(at, at + length)
 }
 
-/** Copies bytes into an instance for the time of a call. @returns its code, or `C.noMemory`. */
+/** Calls `use` with a copy of `bytes` in the instance. Returns its code, or `C.noMemory`. */
 function withCopy({ c, host }: Instance, bytes: Buffer, use: (at: number) => unknown): number {
   const at = c.sqlite3_malloc(bytes.length + 1)
   if (at === 0) return C.noMemory

@@ -16,16 +16,16 @@ import { C, type CApi } from './c-api'
 import { compile, I32, I64, WasmHost } from './host'
 import { type Instance, wrapSlowFunctions } from './slow-functions'
 
-/** A guard is asked for the time after this many steps of SQLite's machine. */
+/** The guard's `isLate` is polled after this many steps of SQLite's virtual machine. */
 const PROGRESS_STEPS = 200
 /** Values up to this size are bound without an allocation. */
 const SCRATCH_BYTES = 16 * 1024
-/** SQLite does not limit a row of a result, and its columns may all show one large value. */
+/** SQLite does not limit the size of a result row, and every column may repeat one large value. */
 const ROW_BYTES_MAX = 4 * VALUE_BYTES_MAX
 const LIMITS = [
   [C.limitLength, VALUE_BYTES_MAX],
   [C.limitSqlLength, 2 * SQL_BYTES_MAX],
-  // SQLite recurses over these two, on a small stack.
+  // SQLite handles expressions and compound SELECTs by recursion, on a small stack.
   [C.limitExpressionDepth, 200],
   [C.limitCompoundSelect, 100],
   [C.limitProgramLength, 1_000_000],
@@ -41,18 +41,15 @@ const FAILURES: Readonly<Record<number, Failure>> = {
 }
 
 /**
- * Returns a function that opens databases. Each has its own instance of SQLite, so its memory is
- * freed when nothing refers to it any more.
+ * Returns a function that opens databases. Each database has its own WebAssembly instance, so the
+ * garbage collector frees its memory.
  */
 export function sqliteOpener(binary: Uint8Array, ports: SqlPorts): () => Database {
   const module = compile(binary)
   return () => new SqliteDatabase(() => openInstance(new WasmHost(module, ports)))
 }
 
-/**
- * Opens a database for the user's own file. It keeps the modules of virtual tables, and takes
- * statements of any length.
- */
+/** Opens a database for a user's own file, with virtual tables and statements of any length. */
 export function openLocalDatabase(ports: SqlPorts): Database {
   const module = compile(readSqliteBinary())
   return new SqliteDatabase(() => openInstance(new WasmHost(module, ports)), true)
@@ -75,12 +72,12 @@ class SqliteDatabase implements Database {
   private readonly c: CApi
   private readonly db: number
   private readonly scratch: number
-  /** Where SQLite puts the pointers that it returns. */
+  /** Memory for SQLite's out parameters. */
   private readonly out: number
   private guard: Guard | undefined
   /** Whether SQLite is compiling or running a statement. */
   private isEntered = false
-  /** The error that a guard has thrown. It must not unwind SQLite's stack. */
+  /** An error from the guard's `onChange`, kept so that it does not unwind SQLite's stack. */
   private thrown: unknown
 
   constructor(open: () => Instance, isLocal = false) {
@@ -245,7 +242,7 @@ class SqliteDatabase implements Database {
     return row
   }
 
-  /** Calls SQLite. A trap or an overflow of the stack leaves its memory in an unknown state. */
+  /** Calls into SQLite. A trap or a stack overflow leaves its memory in an unknown state. */
   private enter(call: () => number): number {
     if (this.isBroken) throw new DatabaseError('other', 'SQLite has failed in an earlier statement')
     this.isEntered = true
@@ -261,8 +258,9 @@ class SqliteDatabase implements Database {
   }
 
   /**
-   * Stops a statement whose steps are too slow for the progress handler. SQLite is first asked to
-   * stop, which it does before the next row. Stopping it by force breaks the database.
+   * Stops a late statement whose steps are too slow for the progress handler. It first interrupts
+   * SQLite, which then stops before the next row. Once overdue it throws, which breaks the
+   * database.
    */
   private stopIfLate(): void {
     const { guard } = this
@@ -285,7 +283,7 @@ class SqliteDatabase implements Database {
     return this.withBytes(value, (at, bytes) => bind(statement, index, at, bytes, C.transient))
   }
 
-  /** Copies a value into SQLite's memory for the time of a call. */
+  /** Copies a value into SQLite's memory for the duration of `use`. */
   private withBytes(
     value: string | Uint8Array,
     use: (at: number, bytes: number) => number,
@@ -303,7 +301,7 @@ class SqliteDatabase implements Database {
     }
   }
 
-  /** @param isExact Refuses text that is not UTF-8, instead of replacing its wrong bytes. */
+  /** @param isExact Throws on text that is not UTF-8, instead of replacing the invalid bytes. */
   private read(value: number, isExact = false): SqlValue {
     const { c } = this
     const type = c.sqlite3_value_type(value)
@@ -331,10 +329,7 @@ class SqliteDatabase implements Database {
     return new DatabaseError(FAILURES[code] ?? 'other', message, c.sqlite3_extended_errcode(db))
   }
 
-  /**
-   * The callbacks stay installed, because a new authorizer would invalidate all prepared
-   * statements.
-   */
+  /** Installs the callbacks for good: a new authorizer would invalidate all prepared statements. */
   private installCallbacks(): void {
     const { c, db, host, out } = this
     const authorize = (_: number, action: number, first: number, second: number) =>
@@ -353,7 +348,7 @@ class SqliteDatabase implements Database {
         if (action !== Action.insert) guard.onChange(table, oldAt, action === Action.delete)
         if (action !== Action.delete) guard.onChange(table, newAt, false)
       } catch (error) {
-        // `stopIfLate` has unwound a part of SQLite's stack, so the rest must follow.
+        // `stopIfLate` has already unwound part of SQLite's stack, so unwind the rest too.
         if (error instanceof DatabaseError && error.failure === 'late') throw error
         this.thrown = error
       }

@@ -11,15 +11,15 @@ import { Action, type Database, type Statement } from '../database'
 /**
  * Decides what a user's statement may do, and finds the tables that it uses.
  *
- * 1. Its first word must be that of a query or a write, which excludes PRAGMA, ATTACH, VACUUM, …
- * 2. SQLite's authorizer refuses all actions but reading and changing the known tables. It also
+ * 1. The first word must begin a query or a write, which excludes PRAGMA, ATTACH, VACUUM, …
+ * 2. SQLite's authorizer refuses all actions except reading and changing the known tables. It also
  *    runs for statements that SQLite starts by itself, as the pragma_… functions do.
- * 3. The tables that it reads are taken from its compiled program: each b-tree that the program
+ * 3. The tables that the statement reads are taken from its bytecode: each b-tree that the bytecode
  *    opens must belong to a known table. The authorizer is not enough for this, because it is not
  *    asked about the columns of `JOIN … USING` and `NATURAL JOIN`.
  *
- * None of this depends on the caller, so callers can share a compiled statement. Each use compares
- * its tables with the caller's permissions.
+ * None of this depends on the caller, so callers can share a compiled statement. Each use checks
+ * the statement's tables against the caller's permissions.
  */
 export interface CompiledStatement {
   readonly sql: string
@@ -32,7 +32,6 @@ export interface CompiledStatement {
   readonly combinesRows: boolean
 }
 
-/** The tables of the database. */
 export interface Catalog {
   isReadable(table: string): boolean
   isWritable(table: string): boolean
@@ -40,7 +39,7 @@ export interface Catalog {
 
 const VERBS = ['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE']
 const TABLE_FUNCTIONS = /^jsonb?_(each|tree)$/i
-/** These show the work of other callers, the layout of pages, or read tables by name. */
+/** These reveal other callers' work or the page layout, or read a table given by name. */
 const REFUSED_FUNCTIONS =
   /^(load_extension|(total_)?changes|sqlite_(offset|log)|fts|rtree|geopoly)/i
 export const SEQUENCES = 'sqlite_sequence'
@@ -81,7 +80,7 @@ export class Authorizer {
           ? invalid(`the function ${second} is not available`)
           : undefined
       case Action.read: {
-        // Without a column, the name may be that of a WITH. Step 3 checks real tables.
+        // Without a column, the name may be a WITH table. `compile` checks real tables later.
         const isBare = second === '' && !/^(pragma|sqlite)_/i.test(table)
         const isKnown = this.catalog.isReadable(table) || TABLE_FUNCTIONS.test(table)
         return isBare || isKnown ? undefined : unreadable(table)
@@ -98,8 +97,8 @@ export class Authorizer {
 }
 
 /**
- * Returns the one statement of a text, without comments around it.
- * @param tables The SELECT for each name of a table of keys.
+ * Returns the single statement in `sql`, without the comments around it.
+ * @param tables Name and SELECT of each table over a key prefix. They become a WITH clause.
  * @throws CassioError CASSIO_INVALID.
  */
 export function statementIn(sql: string, tables: readonly (readonly [string, string])[]): string {
@@ -149,7 +148,7 @@ export function compile(
   const reads = new Set(writes)
   const isPlan = sql.startsWith(PLAN)
   let combinesRows = false
-  // With AUTOINCREMENT, an INSERT opens the sequences once to read and once to write them.
+  // An AUTOINCREMENT insert opens `sqlite_sequence` to read and to write. Refuse other reads.
   let sequenceReads = 0
   try {
     const program = db.prepare(`EXPLAIN ${isPlan ? sql.slice(PLAN.length) : sql}`)

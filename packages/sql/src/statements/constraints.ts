@@ -28,7 +28,7 @@ export function violation(
 }
 
 /**
- * Describes the constraint that a statement has violated. SQLite names it only in its message.
+ * Describes the constraint that a statement has violated, by parsing SQLite's error message.
  * @param table The table that the statement changes.
  * @returns undefined if the error is not a violation.
  */
@@ -51,7 +51,7 @@ export function constraintOf(
     const columns = columnsIn(expression ?? tokenizeSql(subject), table)
     return described(columns, expression && subject)
   }
-  // "datatype mismatch" is about a rowid.
+  // Only "datatype mismatch" names no column. It is about the rowid.
   if (subject === message) return described(table.key.map((at) => table.columns[at]!.name))
   const index = table.indexes.find(
     ({ name }) => subject === `index '${name.replaceAll("'", "''")}'`,

@@ -17,13 +17,13 @@ import type { KeyTableNames } from './requests'
  *
  * - A declared table is hidden from a caller that may read neither its rows nor the schema.
  * - So is a CREATE VIEW that needs a hidden table.
- * - The inner name of a table over keys is hidden unless the request names its prefix. The node
- *   records the prefixes of a request in the audit log, so no other can be read.
+ * - A table over a key prefix has an internal name, which is hidden unless the request names that
+ *   prefix. The audit log records a request's prefixes, so no other prefix may be readable.
  *
- * SQLite's errors would show the columns of a hidden table. So would a success: the optimizer drops
- * unused subqueries and joins, whose tables the compiled program then does not open. A statement
- * that has a hidden name among its tokens is therefore first compiled in an empty database with
- * only the other tables. If that succeeds, the token meant something else, such as a column.
+ * SQLite's errors would reveal the columns of a hidden table. A success would too: the optimizer
+ * drops unused subqueries and joins, so their tables escape the permission check. A statement that
+ * mentions a hidden name is therefore first compiled in an empty database that has only the visible
+ * tables. If that succeeds, the name meant something else, such as a column.
  */
 export class HiddenNames {
   private empty: Database | undefined
@@ -90,7 +90,7 @@ export class HiddenNames {
     const { texts, view } = this
     const known = texts.get(sql)
     if (known !== undefined) return known
-    // SQLite also takes a string where it expects a name.
+    // Take all tokens, because SQLite also accepts a string literal where it expects a name.
     const words = new Set(tokenizeSql(sql).map(sqlNameOf))
     const isIn = ({ name }: { readonly name: string }) => words.has(asciiUpper(name))
     const stored = [...view.tables.schema.views.values()]
@@ -112,28 +112,28 @@ export class HiddenNames {
   }
 }
 
-/** The mentions of this many texts are kept, if these are no longer than this. */
+/** The cache of mentions holds this many statements, each up to `TEXT_LENGTH_MAX` long. */
 const TEXTS_MAX = 200
 const TEXT_LENGTH_MAX = 8_192
 
 interface Mentioned {
   readonly name: string
-  /** Set for a table over keys. */
+  /** Set for a table over a key prefix. */
   readonly prefix?: string
   readonly creates: readonly string[]
 }
 
-/** The tables and views whose names are in a text, or in these views. */
+/** The tables and views that a statement names, directly or through those views. */
 interface Mentions {
   readonly all: readonly Mentioned[]
   readonly views: readonly StoredQuery[]
-  /** The last list of shown tables with which the text has compiled. */
+  /** The visible tables, as JSON, with which the statement last compiled. Saves a recompile. */
   enough: string | undefined
 }
 
 /**
- * Turns "no such table" into a refusal, if the caller could not have read a table of that name. The
- * result depends on the request alone, so it does not show whether the table exists.
+ * Turns "no such table" into CASSIO_FORBIDDEN if the caller may not read a table of that name. The
+ * result depends on the request alone, so it does not reveal whether the table exists.
  */
 export function hideMissing(error: unknown, access: SqlAccess | undefined): unknown {
   if (!(error instanceof CassioError) || mayReadSchema(access)) return error
@@ -141,14 +141,14 @@ export function hideMissing(error: unknown, access: SqlAccess | undefined): unkn
   if (name === undefined) return error
   const prefix = prefixOf(name.toWellFormed())
   if (allows(access, 'read', Buffer.from(prefix))) {
-    // The usual advice may quote the schema.
+    // Drop the advice, which may quote the schema.
     return new CassioError(error.code, error.message)
   }
   const needs = `the permission to read all keys that begin with ${JSON.stringify(prefix)}`
   return new CassioError('CASSIO_FORBIDDEN', `there is no table ${name}, or it needs ${needs}`)
 }
 
-/** Replaces the table and columns of each foreign key that refers to another table than these. */
+/** Replaces the target of each foreign key by "(hidden)", unless its table is in `shown`. */
 export function withOnlyReferencesTo(shown: readonly Table[], create: string): string {
   const names = new Set(shown.map(({ name }) => asciiUpper(name)))
   const tokens = tokenizeSql(create)

@@ -9,14 +9,14 @@ import { formatKibOrMib } from '../errors'
 import { SQL_BYTES_MAX } from '../options'
 import { sqlValueOf } from '../rows'
 
-/** Checks requests, which may come from the wire. All functions throw CASSIO_INVALID. */
+/** Validates requests, which may come from the wire. All functions throw CASSIO_INVALID. */
 
 const TIMEOUT_MS_MAX = 3_600_000
 const KEY_TABLES_MAX = 16
 const PREFIX_LENGTH_MAX = 1_000
 const KEY_TABLE_NAME = /^(?!cassio_|sqlite_)[a-z_]\w{0,127}$/i
 
-/** The names of tables over existing keys, and their prefixes. */
+/** A request's read-only tables over existing keys: each table's name and key prefix. */
 export type KeyTableNames = readonly (readonly [name: string, prefix: string])[]
 
 export function checkStatement(statement: SqlStatement): void {
@@ -62,7 +62,7 @@ export function keyTablesOf({ tables }: SqlTerms): KeyTableNames {
   return entries
 }
 
-/** Returns a value for each parameter of a statement. SQLite would take NULL for a missing one. */
+/** Returns a value for each parameter. A missing value is an error; SQLite would use NULL. */
 export function bindValues(names: readonly string[], given: SqlParameters | undefined): SqlValue[] {
   const params = given ?? []
   if (Array.isArray(params)) {

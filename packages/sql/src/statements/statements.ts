@@ -38,20 +38,19 @@ export interface RunTerms {
   readonly tables: KeyTableNames
   readonly access: SqlAccess | undefined
   readonly mayWrite: boolean
-  /** Gets a statement that the caller may run. If it throws, the statement does not run. */
+  /** Called after the permission check. If it throws, the statement does not run. */
   beforeRun?(compiled: CompiledStatement): void
 }
 
-/** This many compiled statements are kept, if their texts are no longer than this. */
+/** The cache holds this many compiled statements, each up to `CACHED_LENGTH_MAX` long. */
 const CACHED_MAX = 200
 const CACHED_LENGTH_MAX = 8_192
 /** SQLite's memory use as a multiple of the size of its pages. */
 const PAGE_FACTOR = 1.1
 const BASE_BYTES = 8 * 1024 * 1024
 /**
- * The time that a late statement gets to stop by itself, for example to finish a sort. After a
- * forced stop the view must be filled again, so this time grows with the view, at about the speed
- * of filling.
+ * The time that a late statement gets to stop by itself, for example to finish a sort. A forced
+ * stop means reloading the whole view, so this time grows with the view, at about the load speed.
  */
 const GRACE = { minMs: 500, maxMs: 10_000, bytesPerMs: 2_000 }
 
@@ -59,7 +58,7 @@ export function budgetOf(rowsMax: number, bytesMax: number): ResultBudget {
   return { rowsMax, bytesMax, rows: 0, bytes: 0 }
 }
 
-/** Runs the statements of users on a view, within their permissions and limits. */
+/** Runs users' statements on a view (the SQLite copy), within their permissions and limits. */
 export class Statements {
   private readonly authorizer: Authorizer
   private readonly cache = new BoundedMap<CompiledStatement>({
@@ -67,10 +66,9 @@ export class Statements {
     onEvict: ({ statement }) => statement.free(),
   })
   private readonly hidden: HiddenNames
-  /** The guard of the running call of `guarded`. */
   private guard: Guard | undefined
   private roots = new Map<number, string>()
-  /** How many tables of keys `roots` has. -1: it is outdated. */
+  /** The number of `view.keyTables` when `roots` was built. -1 if `roots` is outdated. */
   private rootsKeyTables = -1
 
   constructor(
@@ -78,7 +76,7 @@ export class Statements {
     private readonly owner: Pick<ViewOwner, 'ports' | 'limits' | 'oversized' | 'openDatabase'>,
   ) {
     const isWritable = (table: string) => view.tables.schema.tables.has(table)
-    // A view has no rows of its own: permissions are checked on the tables that it reads.
+    // A CREATE VIEW has no rows of its own: permissions are checked on the tables that it reads.
     const isReadable = (table: string) =>
       this.prefixOf(table) !== undefined || view.tables.schema.views.has(table)
     this.authorizer = new Authorizer({ isReadable, isWritable })
@@ -93,7 +91,7 @@ export class Statements {
   }
 
   /**
-   * Runs a function under the limits for users. Call the other methods only within it.
+   * Calls `run` under the limits for users' statements. Call the other methods only inside it.
    * @throws CassioError for each failure of a statement.
    */
   guarded<Result>(deadline: Deadline, run: () => Result, onChange?: Guard['onChange']): Result {
@@ -117,7 +115,7 @@ export class Statements {
     }
   }
 
-  /** Returns the text to compile for a statement. */
+  /** Returns the text to compile: the statement, with a WITH clause that defines `tables`. */
   expand(sql: string, tables: KeyTableNames): string {
     const { keyTables } = this.view
     return statementIn(
@@ -126,7 +124,7 @@ export class Statements {
     )
   }
 
-  /** Call it before `compile`, whose errors would show the tables that the caller may not see. */
+  /** Call it before `compile`, whose errors could reveal tables that the caller may not see. */
   checkNames(expanded: string, tables: KeyTableNames, access: SqlAccess | undefined): void {
     this.hidden.check(expanded, tables, access, this.guard!)
   }
@@ -144,7 +142,7 @@ export class Statements {
   /** @throws CassioError unless the caller may run the statement, and the view has its tables. */
   check(compiled: CompiledStatement, access: SqlAccess | undefined): void {
     if (access !== undefined) {
-      // A write shows rows, too: by RETURNING, by its conflicts, by the number of changed rows.
+      // A write needs read access too: RETURNING, conflicts and the change count reveal rows.
       requireAccess(access, 'read', this.prefixesOf(compiled))
       requireAccess(access, 'write', [...compiled.writes].map(prefixOf))
     }
@@ -255,7 +253,7 @@ export class Statements {
   }
 }
 
-/** SQLite would change the declared table that has the same name as a table over keys. */
+/** Refuses a write to a name in `tables`: SQLite would change the declared table of that name. */
 function checkTargets(writes: ReadonlySet<string>, tables: KeyTableNames): void {
   for (const [name] of tables) {
     if (![...writes].some((table) => asciiUpper(table) === asciiUpper(name))) continue

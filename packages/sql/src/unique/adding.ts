@@ -20,34 +20,37 @@ import { claimedBeyond, claimedOf, claimFields } from './own-keys'
 import { retreatOf } from './retreat'
 
 /**
- * Adds a UNIQUE to a table that exists, while writes go on.
+ * Adds a UNIQUE constraint to an existing table, while writes go on.
  *
- * A commit does not check the schema: that would turn each write of one row into a transaction. So
- * writers with the old schema go on for a while, and write no claims. As in F1, they have a lease:
+ * A UNIQUE is enforced by claims: one key for each unique value (`claims.ts`). A commit does not
+ * check the schema, because that would turn each single-row write into a transaction. So writers
+ * with the old schema go on for a while, and write no claims. As in Google's F1, a lease bounds
+ * that time:
  *
- * 1. The rows are checked, and their stamps noted. The schema is stored together with a note that
- *    lists the tables, so that the next change of the schema takes over after a crash.
- * 2. Wait for `SCHEMA_LEASE_MS`. A write that ends later than that after its view was last current
- *    reads the schema. If that has changed and its table has a UNIQUE, the write is not
- *    acknowledged (`checkLease`). So every acknowledged write with the old schema has ended.
- * 3. Write the claims of the rows that have changed since step 1. The others need none, so the time
- *    does not grow with the table: a view writes with the new schema only once it is current up to
- *    the arrival of that schema, and then it has them.
- * 4. Delete the note. If the view now skips a duplicate, also take the UNIQUE back (`retreat.ts`).
- *    A later write cannot make one: its view has the row with that value, or it meets the claim.
+ * 1. Check the rows, and record their stamps. Store the schema together with a note that lists the
+ *    tables being checked, so that the next schema change can take over after a crash.
+ * 2. Wait for `SCHEMA_LEASE_MS`. A write that commits more than this long after its view was last
+ *    current rereads the schema (`checkLease`). If the schema has changed and the table has a
+ *    UNIQUE, the write is not acknowledged. So after the wait, every acknowledged write with the
+ *    old schema has ended.
+ * 3. Write claims for the rows that have changed since step 1. Older rows need no claims, so the
+ *    time does not grow with the table: a view writes with the new schema only once it is current
+ *    up to that schema's arrival, and then it has those rows.
+ * 4. Delete the note. If the view has found a duplicate, also withdraw the UNIQUE (`retreat.ts`). A
+ *    later write cannot create a duplicate: its view has the other row, or it meets the claim.
  *
  * The lease needs only clocks that run at about the same rate.
  */
 
 /** Few writes outlast this time. It must not shrink, because earlier releases count on it. */
 export const SCHEMA_LEASE_MS = 7_000
-/** The grants for the schema cover this key, and views ignore it. */
+/** The note's key. The grants for the schema's key cover it, and views ignore it. */
 const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.checking`)
-/** A check usually ends within this time. Another change of the schema then takes it over. */
+/** A check usually ends within this time. After it, another schema change may take over. */
 const OVERDUE_MS = SCHEMA_LEASE_MS + 1_500
 const POLL_MS = 250
 const CLAIMS_PER_COMMIT = 256
-/** A step that has met other writes is repeated up to this many times. */
+/** A step that conflicts with other writes is tried up to this many times. */
 const ROUNDS_MAX = 20
 /** The time for each wait of steps 3 and 4, which ignore the request's deadline. */
 const STEP_MS = 60_000
@@ -70,20 +73,20 @@ interface Change {
   readonly next: Schema
 }
 
-/** The new UNIQUEs of one change of the schema. */
+/** Checks the UNIQUE constraints that one schema change adds. */
 export class Addition {
   private constructor(
     private readonly owner: AdditionOwner,
     private readonly change: Change,
     private readonly access: SqlAccess | undefined,
-    /** The stamps of step 1, by table. */
+    /** The stamps of the rows at step 1, by table and key. */
     private readonly stamps: ReadonlyMap<string, ReadonlyMap<string, StampText>>,
     /** Whether an earlier change has left one of the tables unchecked. */
     private readonly isTakenOver: boolean,
   ) {}
 
   /**
-   * Step 1, before the commit. It first waits for the check of another change, if one is running.
+   * Step 1, before the commit. First waits for any running check of another schema change.
    * @returns undefined if there is nothing to check.
    */
   static async begin(
@@ -113,7 +116,7 @@ export class Addition {
     return new Addition(owner, { old, next }, access, stamps, isTakenOver)
   }
 
-  /** Stores the note. It belongs into the transaction that stores the schema. */
+  /** The write that stores the note. It belongs in the transaction that stores the schema. */
   get write(): TransactionParams['writes'][number] {
     const bytes = Buffer.from([...this.stamps.keys()].join('\n'))
     return { key: NOTE_KEY, value: { kind: ValueKind.text, bytes, expiryMs: 0 } }
@@ -132,7 +135,7 @@ export class Addition {
     try {
       await sleep(this.owner.ports.timers, SCHEMA_LEASE_MS)
       for (const table of this.stamps.keys()) duplicate ??= await this.findDuplicate(table)
-      // A change that has taken over does not know which UNIQUE is new: the old schema has it, too.
+      // After a takeover we cannot withdraw: `old` has the unchecked UNIQUE too.
       if (duplicate !== undefined && !this.isTakenOver) {
         retreat = retreatOf(old, next, () => this.owner.openDatabase())
       }
@@ -156,7 +159,7 @@ export class Addition {
     throw new CassioError('CASSIO_INVALID', text, { advice, applied: 'unknown' })
   }
 
-  /** Writes the missing claims of a table. @returns a text that names two equal rows, if any. */
+  /** Writes a table's missing claims. Returns a message about two conflicting rows, if any. */
   private async findDuplicate(table: string): Promise<string | undefined> {
     const { owner } = this
     const noted = this.stamps.get(table)!
@@ -181,7 +184,7 @@ export class Addition {
     throw new CassioError('CASSIO_TIMEOUT', `other clients keep changing the rows of ${table}`)
   }
 
-  /** Deletes the note, and stores a schema if one is given. */
+  /** Deletes the note, and replaces the schema by `retreat` if that is given. */
   private async end(stored: Buffer, retreat: Schema | undefined): Promise<void> {
     const { store } = this.owner
     const key = Buffer.from(SCHEMA_KEY)
@@ -209,9 +212,9 @@ function namesBeyond(schema: Schema, other: Schema): string {
 }
 
 /**
- * Waits until the note is gone, or the change that has stored it is overdue. Its lease has then
- * ended, so the view has all rows that were written without claims.
- * @returns the tables in the note.
+ * Waits until the note is gone, or its schema change is overdue. The lease has then ended, so the
+ * view has all rows that were written without claims.
+ * @returns the tables in the note, whose check was abandoned.
  */
 async function abandonedTables(owner: AdditionOwner, deadline: Deadline): Promise<string[]> {
   const { clock, timers } = owner.ports
@@ -253,9 +256,9 @@ export interface Lease {
 }
 
 /**
- * Call it after a commit. It costs nothing within the lease.
- * @throws CassioError with `applied: 'unknown'` if one of the tables may have got a UNIQUE whose
- *   check has missed the write.
+ * Step 2, the writer's side: call it after a commit. Within the lease it does nothing.
+ * @throws CassioError with `applied: 'unknown'` if one of the tables may have gained a UNIQUE whose
+ * check has missed the write.
  */
 export async function checkLease(
   owner: Owner,

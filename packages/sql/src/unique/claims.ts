@@ -9,37 +9,37 @@ import { type ClaimingRow, claimedOf, claimFields, isReleased, type OwnWrite } f
 /**
  * How the cluster enforces UNIQUE.
  *
- * The dry run has SQLite's own index, so upserts, OR REPLACE and OR IGNORE are SQLite's. That index
- * lacks only the rows that the view has not got yet. Claims cover these: each unique value has a
- * key, which names the row that holds it.
+ * A write first runs as a dry run on the view, the local SQLite copy. The view has SQLite's own
+ * UNIQUE index, so upserts, OR REPLACE and OR IGNORE behave as in SQLite. But that index lacks the
+ * rows that have not reached the view yet. Claims cover those rows: each unique value has a key,
+ * its claim, which names the row that holds the value.
  *
  * 1. A write that gives a value to a row, or takes it away, writes the value's claim in the same
- *    transaction, on the condition that the claim's stamp is the one that the dry run saw.
- * 2. It may give a value to a row only if
- *    a. it takes that value from another row, or
- *    b. the claim is absent or released, or
- *    c. it has read the claim and then the row that the claim names, and the dry run had that row.
+ *    transaction, on the condition that the claim still has the stamp that the dry run saw.
+ * 2. A write may give a value to a row only if (a) it takes that value from another row, or (b) the
+ *    claim is absent or released, or (c) it has read the claim and then the row that the claim
+ *    names, and the dry run had that row.
  *
- * Suppose that the last write of a claim gave its value to row A, which still has it, and that the
- * next gives it to B. By 1 that write saw the claim name A, which excludes b. In case c its dry run
- * had A with the value, so SQLite refused B unless A lost the value, which is case a. There the
- * commit checks A's stamp. So no two rows get one value from SQL.
+ * Proof. Suppose that the last write of a claim gave the value to row A, which still has it, and
+ * that the next write gives it to B. By rule 1 that write saw the claim name A, which excludes (b).
+ * In case (c) its dry run had A with the value, so SQLite refused B unless A lost the value, which
+ * is case (a). In case (a) the commit checks A's stamp. So SQL never gives two rows the same value.
  *
  * The rows are the truth, and a claim only says where to look:
  *
- * - A claim whose row was deleted, changed or has expired outside SQL blocks nothing, by case c.
- * - A row without a claim is protected once the writer's view has it. That is the case for rows of
- *   other clients, and for those that are older than their constraint (`adding.ts`).
+ * - A claim blocks nothing if its row was deleted, changed or has expired outside SQL, by case (c).
+ * - A row without a claim is protected once the writer's view has the row. This applies to rows
+ *   that were not written through SQL, and to rows older than their constraint (`adding.ts`).
  *
- * Claims carry the mark of their write, and a released one stays for a minute like a deleted row.
- * A view shows the versions of each key in order, so the write that takes a value appears after the
- * one that has released it. `Duplicates` handles the cases in which that order is lost.
+ * A claim carries its write's `WriteMark`, and a released claim stays for a minute, like a deleted
+ * row. A view shows the versions of each key in order, so the write that takes a value appears
+ * after the write that released it. `Duplicates` handles the cases in which that order is lost.
  *
  * Rejected: claims that expire, because safety would rest on clocks; and claims as the only truth,
- * because one row that another client has deleted would block its value for ever.
+ * because a row that is deleted outside SQL would block its value forever.
  */
 
-/** The row that holds each claim. */
+/** Maps the key of each claim to the key of the row that holds it. */
 export type Holders = ReadonlyMap<string, string>
 
 /** The claims of these rows, as the database has them now. */
@@ -54,7 +54,7 @@ export function holdersOf(tables: Tables, rows: ReadonlyMap<string, ClaimingRow>
 
 /**
  * Compares the claims of the changed rows before and after the statements.
- * @returns the claims to write, and those that must first be read, with their rows.
+ * @returns the claims to write, and the claims that must first be read with their rows (case c).
  * @throws CassioError CASSIO_INVALID if a row that the view skips has one of the values.
  */
 export function changeClaims(
@@ -85,7 +85,7 @@ export function isHeld(tables: Tables, claim: string): boolean {
   return tables.stampOf(claim) !== undefined && !isReleased(value && fieldsOf(value))
 }
 
-/** The write would make its row the newer of two equal ones, and views would skip that instead. */
+/** A skipped row with the same value would be older, so views would skip the new row instead. */
 function skippedRowError(table: Table, claim: string, skipped: string): CassioError {
   const unique = claimedOf(table).find(({ prefix }) => claim.startsWith(prefix))!
   const message = `UNIQUE constraint failed: the skipped row ${skipped} has the same value`

@@ -2,25 +2,25 @@ import { invariant, type StampText } from '@cassiopeia/protocol'
 import { tableIn } from '../rows'
 import type { Collision } from './unique-rows'
 
-/** The tables of a view, as far as `Duplicates` uses them. */
 export interface DuplicatesOwner {
   stampOf(name: string): StampText | undefined
-  /** Tries again to put a skipped row into its table. */
+  /** Tries again to insert a skipped row into its table. */
   retry(name: string): Collision | undefined
-  /** Takes a row out of its table if it is there, and keeps its value. */
+  /** Removes a row from its table if it is there, but keeps its stored value for a retry. */
   skip(name: string, reason: string): void
 }
 
 /**
- * The rows that a view skips because an older row has one of their unique values.
+ * Tracks the rows that a view skips because an older row has one of their unique values.
  *
- * SQL never stores two such rows, but a view can meet them. A scan or a gap may bring the row that
- * took a value before the change of the row that gave it up, and other clients can write any key.
- * The view's table has the UNIQUE index, which upserts need, so it can hold only one of them.
+ * SQL never stores two such rows, but a view can still meet them. A scan or a gap in the watch may
+ * deliver the row that took a value before the update of the row that gave it up. Also, any client
+ * can write row keys directly. The view's table needs its UNIQUE index for upserts, so it can hold
+ * only one of the two rows.
  *
- * The other keeps its value in memory, and is tried again whenever the row that blocks it changes.
- * A row stays out exactly if an older one that is shown collides with it. Only one set of rows has
- * this property, so all views with the same versions agree, whatever the order of their arrival.
+ * The skipped row stays in memory, and is retried whenever the row that blocks it changes. A row is
+ * skipped exactly if it collides with an older row that is shown. Only one set of rows has this
+ * property, so all views with the same versions agree, in whatever order the versions arrive.
  */
 export class Duplicates {
   /** The skipped rows, each with its blocker and the claims of its values. */
@@ -37,7 +37,7 @@ export class Duplicates {
     return this.skipped.has(name)
   }
 
-  /** A row of a table that is skipped, and the row that blocks it. */
+  /** Returns the keys of some skipped row of the table, and of the row that blocks it. */
   exampleIn(table: string): readonly [string, string] | undefined {
     const [name] = this.byTable.get(table)
     return name === undefined ? undefined : [name, this.skipped.get(name)!.blocker]
@@ -49,14 +49,14 @@ export class Duplicates {
   }
 
   /**
-   * When a row of the table was last skipped, if any still is. Until the view is current up to that
-   * time, the row may only be waiting for a change that is on its way.
+   * When a row of the table was last skipped, if any is still skipped. Until the view is current up
+   * to that time, the collision may be false: the blocker's update may still be on its way.
    */
   doubtfulSinceMs(table: string): number {
     return this.exampleIn(table) ? this.skippedMs.get(table)! : Number.NEGATIVE_INFINITY
   }
 
-  /** Call it when a key was given to its table anew. `settle` must follow. */
+  /** Call it after a new version of a key was applied to its table. `settle` must follow. */
   onShown(name: string, hasCollided: boolean): void {
     if (this.skipped.size > 0) {
       this.forget(name)
@@ -66,7 +66,7 @@ export class Duplicates {
     else if (this.due.size > 0) this.due.delete(name)
   }
 
-  /** Decides which rows are shown. A swap of values within one batch ends without a trace. */
+  /** Resolves the collisions, oldest row first. A swap of values within a batch skips no row. */
   settle(nowMs: number): void {
     const { due } = this
     while (due.size > 0) {
@@ -126,7 +126,7 @@ function reasonFor(blocker: string): string {
   return `UNIQUE constraint failed: the older row ${blocker} has the same value`
 }
 
-/** Sets of names, by a text. Empty sets are not kept. */
+/** A multimap from a group to names. Empty groups are removed. */
 class Groups {
   private readonly sets = new Map<string, Set<string>>()
 

@@ -11,30 +11,29 @@ import { definitionOf } from '../schema/read-table'
 import type { Table, Unique } from '../schema/schema'
 
 /**
- * The keys of a table that are not rows: its claims and its sequence. They lie under the table's
- * prefix, so its grants, its export and its removal cover them. No row's key has an `@`.
- * See docs/internals/formats/sql.md.
+ * A table's "own keys", which are not rows: one claim for each UNIQUE value (`claims.ts`), and the
+ * AUTOINCREMENT sequence. They lie under the table's prefix, so grants, exports and DROP cover
+ * them. They contain an `@`, which no row's key does. See docs/internals/formats/sql.md.
  */
 
 const CLAIMS = '@unique/'
 const SEQUENCE = '@sequence'
 const CONSTRAINT_DIGITS = 8
-/** 128 bits, so that no two values share a claim, and a long value has a short key. */
+/** A claim's key has a 128-bit hash of the value: short, and practically free of collisions. */
 const VALUE_DIGITS = 32
 
 /** A UNIQUE that needs claims. */
 export interface Claimed extends Unique {
-  /** The prefix of its claims. It depends on the meaning, not on the name of an index. */
+  /** The key prefix of its claims. It depends on the definition, not on the index's name. */
   readonly prefix: string
 }
 
-/** A row that a write changes. */
 export interface ClaimingRow {
   readonly table: Table
   readonly key: readonly SqlValue[]
 }
 
-/** A key of the table's own that a write changes. Without fields, the write releases it. */
+/** A write of a claim or a sequence. Undefined `fields` release the claim. */
 export interface OwnWrite {
   readonly name: string
   readonly table: Table
@@ -62,7 +61,7 @@ export function claimedBeyond(table: Table, other: Table): Claimed[] {
   return claimedOf(table).filter(({ prefix }) => !known.includes(prefix))
 }
 
-/** @param values One for each part; none is NULL. */
+/** @param values One value for each of `parts`. None may be NULL. */
 export function claimKey({ prefix, parts }: Claimed, values: readonly SqlValue[]): string {
   const texts = values.map((value, i) => keyPart(value, 'BLOB', parts[i]!.collation))
   return prefix + digest(texts.join('/'), VALUE_DIGITS)
@@ -84,19 +83,19 @@ export function claimFields(table: Table, holder: string): Fields {
   return { row: holder.slice(prefixOf(table.name).length) }
 }
 
-/** The key of the row that a claim names. Any client can write one, so it is checked. */
+/** Returns the key of the row that a claim names. Any client can write a claim, so validate. */
 export function holderIn(claim: string, fields: Fields | undefined): string | undefined {
   if (typeof fields?.row !== 'string' || !/^[^@\P{ASCII}]*$/u.test(fields.row)) return undefined
   const name = claim.slice(0, claim.indexOf(CLAIMS)) + fields.row
   return name.length <= KEY_BYTES_MAX ? name : undefined
 }
 
-/** Whether a claim's value is the mark that its release has left. */
+/** Whether a claim was released: its value then has only a `WriteMark`, and names no row. */
 export function isReleased(fields: Fields | undefined): boolean {
   return fields?.row === undefined && writeMarkIn(fields) !== undefined
 }
 
-/** The highest number that a table has used, by the value of its sequence. */
+/** The highest AUTOINCREMENT number used so far, from the value of the sequence's key. */
 export function lastNumberIn(fields: Fields | undefined): number | bigint {
   const last = fields?.last
   if (typeof last === 'bigint') return BigInt.asIntN(64, last) === last ? last : 0
@@ -112,7 +111,7 @@ function includesKey({ parts }: Unique, { key, keyCollations }: Table): boolean 
 function claimPrefixOf(table: Table, { parts, where = '' }: Unique): string {
   const plain = (sql: string) => definitionOf(tokenizeSql(sql))
   const texts = [...parts.map(({ sql, collation }) => `${plain(sql)} ${collation}`), plain(where)]
-  // Another expression for a generated column gives the rows other values.
+  // A generated column's expression determines the unique values, so include it in the hash.
   const generated = table.columns.filter(({ isGenerated }) => isGenerated)
   if (generated.some(({ name }) => texts.some((text) => text.includes(asciiUpper(name))))) {
     texts.push(...generated.map(({ definition }) => definition))

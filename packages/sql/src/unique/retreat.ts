@@ -7,11 +7,11 @@ import type { Schema, Table, Unique } from '../schema/schema'
 import { claimedBeyond } from './own-keys'
 
 /**
- * Chooses the schema that follows when a new UNIQUE has met a duplicate.
+ * Chooses the schema to fall back to when a newly added UNIQUE finds a duplicate.
  *
- * Writes were acknowledged under the new schema meanwhile. The old one would hide their rows if the
- * change has also added a table or a column, or removed a constraint. Then the change stays, and
- * only its new UNIQUEs are taken out.
+ * Writes have been acknowledged under the new schema meanwhile. The old schema would hide their
+ * rows if the change also added a table or a column, or removed a constraint. In that case the
+ * change stays, and only its new UNIQUEs are removed. Otherwise the old schema returns.
  */
 export function retreatOf(old: Schema, next: Schema, open: () => Database): Schema {
   const removed = new Set<SqlToken>()
@@ -29,7 +29,7 @@ export function retreatOf(old: Schema, next: Schema, open: () => Database): Sche
       .map(({ sql }) => statements.get(sql)!)
     const create = statements.get(table.sql)!
     const clauses = uniqueClausesIn(create)
-    // SQLite tells what a clause means if the table has no other.
+    // To learn what a UNIQUE clause means, parse the table without its other UNIQUE clauses.
     const isNew = (clause: readonly SqlToken[]) => {
       const others = new Set(clauses.filter((each) => each !== clause).flat())
       const { tables } = parseSchema(textWithout(next.sql, create, others), open())
@@ -41,7 +41,7 @@ export function retreatOf(old: Schema, next: Schema, open: () => Database): Sche
   return allowsSameRows(old, rest) ? old : rest
 }
 
-/** Whether the old schema shows every row that the other accepts. */
+/** Whether `old` shows every row that `other` accepts. */
 function allowsSameRows(old: Schema, other: Schema): boolean {
   const keepsUniques = (table: Table) =>
     claimedBeyond(old.tables.get(table.name)!, table).length === 0
@@ -64,7 +64,7 @@ function uniqueClausesIn(create: readonly SqlToken[]): SqlToken[][] {
   })
 }
 
-/** The text of these tokens without some, and without the commas that then separate nothing. */
+/** The text of `tokens` without the `removed` tokens, and without commas left dangling. */
 function textWithout(
   sql: string,
   tokens: readonly SqlToken[],

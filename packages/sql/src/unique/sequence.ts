@@ -4,14 +4,14 @@ import type { Table } from '../schema/schema'
 import { type ClaimingRow, lastNumberIn, type OwnWrite, sequenceKey } from './own-keys'
 
 /**
- * AUTOINCREMENT. A table's sequence is a key with the highest number that SQL has used in it.
+ * AUTOINCREMENT. A table's sequence is a key that holds the highest number that SQL has used.
  *
- * A view copies it into `sqlite_sequence`, so SQLite chooses a higher number. A write that touches
- * a row above the sequence, as its dry run saw it, raises the sequence in the same transaction. The
- * commit checks the sequence's stamp. So the sequence never falls, covers every row that SQL has
- * written or deleted, and a number that a stale view has chosen is never stored.
+ * A view copies the number into `sqlite_sequence`, so that SQLite chooses a higher number. A write
+ * that touches a row above the sequence, as its dry run saw it, raises the sequence in the same
+ * transaction. The commit checks the sequence's stamp. So the sequence never falls, and covers
+ * every row that SQL has written or deleted. A used number that a stale view picks is never stored.
  *
- * A delete raises it, too, because the row may be one that another client has written.
+ * A delete raises the sequence too, because the row may have been written outside SQL.
  *
  * Rejected: a block of numbers for each view. Writers would not wait for each other, but later rows
  * could get lower numbers, which SQLite rules out.
@@ -24,7 +24,7 @@ export function showSequence(db: Database, table: Table, fields: Fields | undefi
   db.run('INSERT INTO sqlite_sequence VALUES (?, ?)', [table.name, lastNumberIn(fields)])
 }
 
-/** @param fieldsOf The value of a key as the dry run saw it. */
+/** Returns the writes that raise sequences. `fieldsOf` gives a key's value in the dry run. */
 export function raiseSequences(
   rows: Iterable<ClaimingRow>,
   fieldsOf: (name: string) => Fields | undefined,

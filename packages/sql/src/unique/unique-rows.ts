@@ -6,11 +6,11 @@ import { type Claimed, claimedOf, claimKey } from './own-keys'
 
 const SQLITE_CONSTRAINT_UNIQUE = 2067
 
-/** The conflict that keeps a row out of its table. */
+/** The UNIQUE conflict that keeps a row out of its table. */
 export interface Collision {
-  /** The keys of the rows that share a unique value with it. */
+  /** The keys of the rows that share a unique value with this row. */
   readonly blockers: readonly string[]
-  /** The claims of its own values. */
+  /** The claim keys for this row's unique values. */
   readonly claims: readonly string[]
 }
 
@@ -19,8 +19,8 @@ export function isCollision(error: unknown): boolean {
 }
 
 /**
- * Finds the unique values of single rows. SQLite computes them, so that affinities, generated
- * columns, expressions and the conditions of partial indexes mean what they mean to its own index.
+ * Finds the unique values of single rows. SQLite computes the values, so that affinities, generated
+ * columns, expressions and partial-index conditions behave exactly as in its own index.
  */
 export class UniqueRows {
   private readonly selects: readonly (readonly [Claimed, Statement])[]
@@ -38,7 +38,7 @@ export class UniqueRows {
     })
   }
 
-  /** The claims of a row in the database. A value with a NULL has none: it equals no other. */
+  /** The claim keys of a row in the database. A value that contains a NULL needs no claim. */
   claimsOf(key: readonly SqlValue[]): string[] {
     const claims: string[] = []
     for (const [unique, select] of this.selects) {
@@ -50,8 +50,8 @@ export class UniqueRows {
   }
 
   /**
-   * Lets a row replace those that it collides with, notes them, and rolls back.
-   * @param put Inserts the row with OR REPLACE. No row with its key is in the table.
+   * Finds the rows that `row` collides with: inserts it, records what it replaces, and rolls back.
+   * @param put Inserts the row with OR REPLACE. No row with its primary key may be in the table.
    */
   collisionOf(row: Row, put: () => void): Collision {
     const { db, table } = this

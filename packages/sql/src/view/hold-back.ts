@@ -16,9 +16,9 @@ export interface RowVersion {
 interface Write {
   readonly id: string
   missing: number
-  /** Whether one of its rows has replaced a version that never came. */
+  /** Whether one of the write's rows has replaced a version that never arrived here. */
   hasSkipped: boolean
-  /** Whether the write no longer blocks its rows: it has timed out, or rows were released. */
+  /** Whether the write no longer blocks its rows: it timed out, or some are released already. */
   isUnblocked: boolean
 }
 
@@ -30,19 +30,20 @@ interface Held {
 
 /** No version waits longer than this. */
 export const HOLD_MS = 500
-/** This many writes are remembered after their first rows were released. */
+/** How many writes are remembered after their first rows were released. */
 const RELEASED_MAX = 20_000
 
 /**
- * Holds the rows of a write back until all of them have come, so that they appear together. Pure.
+ * Holds back the rows of a write until all have arrived, so that they become visible together. Each
+ * row has a `WriteMark` with the write's id and row count. Pure.
  *
- * A version waits while its write is incomplete, while an earlier version of its key waits, or
- * while another row of its write waits. The second rule matters: if a later write showed its row,
- * that row would include the effect of the earlier write, whose other rows are still hidden.
+ * A version waits (1) while its write is incomplete, (2) while an earlier version of its key waits,
+ * and (3) while another row of its write waits. Without rule 2, a later write could show a row that
+ * includes the effect of an earlier write whose other rows are still hidden.
  *
- * A watch may skip a version. The write of that version then never becomes complete. The next write
- * of the key detects the skip, but does not know which write it must wait for. So both writes wait
- * for `HOLD_MS`, which gives their other rows time to arrive.
+ * A watch may skip a version, so that the write of that version never completes. The key's next
+ * write detects the skip by `WriteMark.replaced`, but cannot tell which write was skipped. So both
+ * writes wait for `HOLD_MS`, which gives their other rows time to arrive.
  */
 export class HoldBack {
   /** The first `releasedCount` versions that were added have all been released. */
@@ -79,9 +80,9 @@ export class HoldBack {
     this.addedCount += 1
   }
 
-  /** @returns the versions that may appear now, in the order in which they came. */
+  /** Releases and returns the versions that may become visible now, in order of arrival. */
   take(nowMs: number): RowVersion[] {
-    // Writes that wait for each other came at about the same time, and are given up together.
+    // Writes that wait for each other arrived at about the same time, so time them out together.
     const overdueMs = nowMs >= this.dueMs ? nowMs - HOLD_MS / 2 : Number.NEGATIVE_INFINITY
     const blocked = new Set<Write>()
     for (const { write, sinceMs } of this.held) {
@@ -103,7 +104,7 @@ export class HoldBack {
     return free.map(({ version }) => version)
   }
 
-  /** Returns the versions that wait. It adds their writes to `blocked`, until nothing changes. */
+  /** Returns the versions that must wait. Adds their writes to `blocked`, up to a fixed point. */
   private blockedBy(blocked: Set<Write>): Set<Held> {
     const kept = new Set<Held>()
     for (let size = 0; size < blocked.size; ) {

@@ -25,10 +25,10 @@ import { VALUE_BYTES_MAX } from '../options'
 import type { SqlPorts } from '../ports'
 
 const OWN_COLUMNS = ['key', 'value', 'stamp', 'expires_at']
-/** The fields of this many values become columns, up to `FIELDS_MAX` of them. */
+/** The fields found in the first `SAMPLE_VALUES` values become columns, up to `FIELDS_MAX`. */
 const SAMPLE_VALUES = 1_000
 const FIELDS_MAX = 200
-/** Names that a JSON path and a column can both have. */
+/** Field names that are valid both in a JSON path and as a column name. */
 const FIELD_NAME = /^[^"\\\p{Cc}\p{Cs}]{1,128}$/u
 /** Leaves space in a row for its key. */
 const JSON_BYTES_MAX = VALUE_BYTES_MAX - 128 * 1024
@@ -41,11 +41,10 @@ export interface KeyTableOwner {
   onProblem(error: Error): void
 }
 
-/** A read-only table of the keys with a prefix. It has a mirror of its own. */
+/** A read-only SQL table over the existing keys with a prefix, fed by its own mirror. */
 export class KeyTable implements MirrorSink {
   /** The table's name in the database. Statements refer to it by an alias. */
   readonly name: string
-  /** The statement that creates it. */
   readonly sql: string
   usedMs = 0
   state: MirrorState = { isComplete: false, currentMs: Number.NEGATIVE_INFINITY }
@@ -80,12 +79,11 @@ export class KeyTable implements MirrorSink {
     this.driver.start()
   }
 
-  /** The error that has ended the table's mirror. */
   get error(): Error | undefined {
     return this.driver.error
   }
 
-  /** An estimate of its memory, in the database and outside. */
+  /** An estimate of the table's memory, inside and outside SQLite. */
   get bytes(): number {
     return this.error === undefined ? this.driver.bytes : 0
   }
@@ -103,7 +101,6 @@ export class KeyTable implements MirrorSink {
     return `SELECT ${[...OWN_COLUMNS, ...columns].join(', ')} FROM ${this.name}`
   }
 
-  /** See `MirrorDriver.catchUp`. */
   catchUp(): void {
     this.driver.catchUp()
   }
@@ -129,7 +126,6 @@ export class KeyTable implements MirrorSink {
     this.owner.onFlush()
   }
 
-  /** Stops following. */
   close(error?: Error): void {
     this.driver.close(error)
   }
@@ -173,7 +169,7 @@ function textOf(name: string): string {
   return keyOfName(name).toString('utf8')
 }
 
-/** Clients of Redis store objects as text. */
+/** Parses a string that holds JSON, because Redis clients store their objects that way. */
 function parsedIfJson(value: unknown): unknown {
   if (typeof value !== 'string' || !/^\s*[[{]/.test(value)) return value
   try {

@@ -15,10 +15,10 @@ interface Refusal extends Size {
   readonly fullBytes: number
 }
 
-/** A table gets another try when it has shrunk to this part of what did not fit. */
+/** A table is loaded again once it has shrunk to this fraction of `fullBytes`. */
 const RETRY_PART = 0.8
 
-/** The tables that do not fit into the view. Scans keep measuring them. */
+/** The tables that exceed the view's memory limit. They are left out, but scans measure them. */
 export class OversizedTables {
   readonly tables = new Map<string, Refusal>()
 
@@ -44,8 +44,8 @@ export class OversizedTables {
   }
 
   /**
-   * Wraps the source of all tables. Its scans begin with the schema, so that rows need not be kept
-   * until their table is known.
+   * Wraps the source of all tables, so that its scans measure the oversized tables. Each scan also
+   * yields the schema first, so that rows need not be buffered until their table is known.
    * @param onShrunk Called after a scan if a table may fit again.
    */
   measuring(source: MirrorSource, onShrunk: () => void): MirrorSource {

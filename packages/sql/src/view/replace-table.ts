@@ -3,9 +3,9 @@ import { haveSameFill } from '../rows'
 import { haveSameKey, haveSameType } from '../schema/plan-schema'
 import type { Column, Table } from '../schema/schema'
 
-/** Gives a table in the database its next definition. */
+/** Changes the definition of a table in SQLite. */
 
-/** Whether SQLite gets each row right by copying it, so that no stored value is needed. */
+/** Whether copying rows within SQLite gives the same result as reloading their stored values. */
 export function canCopy(old: Table, next: Table): boolean {
   const named = new Map(old.columns.map((column) => [column.name, column]))
   const names = new Set(next.columns.map(({ name }) => name))
@@ -19,15 +19,15 @@ export function canCopy(old: Table, next: Table): boolean {
     haveSameKey(old, next) &&
     old.columns.every(({ name, isGenerated }) => isGenerated || names.has(name)) &&
     next.columns.every(isRight) &&
-    // Copying tests the CHECKs, which must not keep such rows out.
+    // Copying enforces the CHECKs, but a CHECK that was added later must not exclude old rows.
     (!next.hasLaterChecks || old.sql === next.sql) &&
     (next.hasLaterChecks || !old.hasLaterChecks)
   )
 }
 
 /**
- * Copies the rows out and in again. ALTER TABLE could add columns only at the end, and cannot
- * rename a table whose CHECK names it.
+ * Recreates a table, and copies its rows out and back. ALTER TABLE is no option: it adds columns
+ * only at the end, and cannot rename a table whose CHECK names the table.
  */
 export function replaceTable(db: Database, old: Table | undefined, table: Table): void {
   if (old === undefined) {

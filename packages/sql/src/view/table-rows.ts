@@ -12,11 +12,11 @@ export function keyCondition({ key, keyCollations, columns }: Table, first: numb
   return equations.join(' AND ')
 }
 
-/** The primary key as the target of an upsert. Without one, it would also update for a UNIQUE. */
+/** The primary key as an upsert's conflict target, so that a UNIQUE conflict still fails. */
 function conflictTarget({ key, keyCollations, columns }: Table): string {
   const parts = key.map((at, i) => {
     const { name, type } = columns[at]!
-    // A rowid matches only without a collation.
+    // For a rowid, SQLite accepts the target only without COLLATE.
     const mayBeRowId = key.length === 1 && type === 'INTEGER' && keyCollations[i] === 'BINARY'
     return mayBeRowId ? quoted(name) : `${quoted(name)} COLLATE ${keyCollations[i]}`
   })
@@ -46,7 +46,7 @@ export class TableRows {
     const stored = [...columns.keys()].filter((at) => !columns[at]!.isGenerated)
     this.hasGenerated = stored.length < columns.length
     this.untyped = stored.filter((at) => keepsReals(columns[at]!))
-    // Equal keys may differ, as 'a' and 'A' do under NOCASE.
+    // The upsert also sets key columns in which equal values can differ: 'a' and 'A' in NOCASE.
     const isFixed = (at: number) =>
       keyCollations[key.indexOf(at)] === 'BINARY' && !this.untyped.includes(at)
     const others = stored.filter((at) => !isFixed(at)).map(nameAt)
@@ -93,8 +93,8 @@ export class TableRows {
   }
 
   /**
-   * Like `put`, for a row that the cluster has stored. A CHECK that came later than its table does
-   * not keep the row out: a view with the schema before may have written and acknowledged it.
+   * Like `put`, for a row that the cluster has already stored. If CHECKs were added to the table
+   * later, the row may violate them: a writer with the older schema may have had it acknowledged.
    */
   putStored(row: Row, statement = this.upsert): void {
     try {
@@ -104,7 +104,7 @@ export class TableRows {
       const isFault = error instanceof DatabaseError && error.failure !== 'memory'
       if (!isFault || isCollision(error) || this.db.isBroken || !this.table.hasLaterChecks)
         throw error
-      // The pragma makes SQLite compile all statements again, so it is not set for each row.
+      // The pragma makes SQLite recompile all statements, so it is set only after a failure.
       this.db.run('PRAGMA ignore_check_constraints = ON')
       try {
         this.put(row, statement)

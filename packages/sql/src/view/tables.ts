@@ -34,21 +34,21 @@ export interface RowChange {
   readonly after: Row | undefined
 }
 
-/** The keys of one table, which need not be in the schema. */
+/** What we know about the keys under one table's prefix. The table need not be in the schema. */
 interface Keys {
-  /** Covers all keys that have a value. */
+  /** The stamp of every key that has a value. */
   readonly stamps: Map<string, StampText>
-  /** How many of these are claims or the sequence. */
+  /** How many of those keys are not rows, but UNIQUE claims or the AUTOINCREMENT sequence. */
   ownKeys: number
   /**
-   * The values that their rows do not fully describe: those with an expiry or with other fields,
-   * and those that are not rows, except claims that are held. Writes and later schemas need them.
+   * Stored values that cannot be rebuilt from SQLite: rows with an expiry or extra fields, and
+   * values that are not rows (except held claims). Writes and later schemas need them.
    */
   readonly loose: Map<string, Loose>
   looseBytes: number
-  /** The columns that the values of other rows lack. Later schemas need them. */
+  /** For rows not in `loose`: the columns that their stored value lacks, for later schemas. */
   readonly lacking: Map<string, readonly string[]>
-  /** The last list in `lacking`. Most rows can share one. */
+  /** The list last put into `lacking`. Most rows can share the same array. */
   lastLacked: readonly string[]
   /** The number and size of all versions so far, for an average. */
   versions: number
@@ -58,7 +58,7 @@ interface Keys {
 interface Loose {
   readonly value: StoredValue
   readonly isRow: boolean
-  /** Why the value is skipped. Undefined for a row, and for a deleted row. */
+  /** Why the value is not shown as a row. Undefined for a row, and for a deleted row. */
   readonly reason: string | undefined
 }
 
@@ -71,7 +71,7 @@ const DELETED_MAX = 20_000
 const EXAMPLES_MAX = 5
 const NO_TABLE = 'the schema has no such table'
 
-/** The declared tables in the database, and the versions of the keys that they show. */
+/** Applies versions of keys to the schema's tables in SQLite, and tracks each key's stamp. */
 export class Tables {
   schema: Schema = EMPTY_SCHEMA
   readonly duplicates = new Duplicates({
@@ -79,7 +79,7 @@ export class Tables {
     retry: (name) => this.retry(name),
     skip: (name, reason) => this.skip(name, reason),
   })
-  /** The rows that `duplicates` moves in or out, as the last `settle` has left them. */
+  /** The rows that `duplicates` is moving in or out, with their state at the last `settle`. */
   private readonly moved = new Map<string, Row | undefined>()
   private readonly rows = new Map<string, TableRows>()
   private readonly keys = new Map<string, Keys>()
@@ -87,7 +87,7 @@ export class Tables {
 
   constructor(private readonly db: Database) {}
 
-  /** The memory that is not in the database. */
+  /** The memory used outside SQLite. */
   get bytes(): number {
     let bytes = 0
     for (const keys of this.keys.values()) bytes += memoryOf(keys)
@@ -103,7 +103,6 @@ export class Tables {
     return this.rows.get(table)
   }
 
-  /** The stamp of a key's value. */
   stampOf(name: string): StampText | undefined {
     return this.keys.get(tableIn(name))?.stamps.get(name)
   }
@@ -122,7 +121,7 @@ export class Tables {
     return this.deleted.has(name)
   }
 
-  /** The stored value of a key, unless its row describes it fully. */
+  /** The stored value of a key, if it cannot be rebuilt from SQLite: see `Keys.loose`. */
   looseValueOf(name: string): StoredValue | undefined {
     return this.keys.get(tableIn(name))?.loose.get(name)?.value
   }
@@ -196,8 +195,8 @@ export class Tables {
   }
 
   /**
-   * Decides about the rows that have collided, and about those that they were waiting for.
-   * @param changesOf The list to which the changes of a table are appended, if there is one.
+   * Resolves UNIQUE collisions: decides which of the colliding rows are shown.
+   * @param changesOf Returns the list to which a table's changes are appended, if there is one.
    */
   settle(nowMs: number, changesOf: (table: string) => RowChange[] | undefined): void {
     this.duplicates.settle(nowMs)
@@ -238,8 +237,8 @@ export class Tables {
   }
 
   /**
-   * Changes to any other schema, and ends as a new view of the same keys would. Tables that stay
-   * as they are cost nothing. Call it, and then `settle`, within a transaction.
+   * Switches to any other schema, with the same result as loading the keys anew. Unchanged tables
+   * cost nothing. Call it, and then `settle`, within a transaction.
    * @throws DatabaseError if a row does not fit. The tables must not be used after that.
    */
   migrate(next: Schema): void {
@@ -277,8 +276,8 @@ export class Tables {
   }
 
   /**
-   * Gives a table its next definition as a dry run, and rolls back.
-   * @returns why one of its rows would then be skipped; undefined if all fit.
+   * Tries out a table's next definition, and rolls back.
+   * @returns why one of the table's rows would then be skipped; undefined if all rows fit.
    */
   misfitOf(next: Table): string | undefined {
     const { db } = this
@@ -293,7 +292,7 @@ export class Tables {
         db.run(sql)
       }
       rows = new TableRows(db, next)
-      // These values have fields that may be the new columns.
+      // Loose values may have extra fields that match the new columns, so test them too.
       for (const [name, { value, isRow }] of this.keys.get(next.name)?.loose ?? []) {
         if (!isRow) continue
         const parsed = parseRow(next, name, fieldsOf(value))
@@ -310,7 +309,7 @@ export class Tables {
     }
   }
 
-  /** Shows the value that a key has, and keeps what its row does not tell. */
+  /** Puts a value into SQLite, and also into `loose` if it cannot be rebuilt from the row. */
   private load(
     keys: Keys,
     name: string,
@@ -346,7 +345,7 @@ export class Tables {
     this.updateLoose(keys, name, value, { reason })
   }
 
-  /** Removes a table from the database. Its rows become the values that their keys have. */
+  /** Drops a table from SQLite, and keeps its rows as stored values in `loose`. */
   private unload(table: Table): void {
     const rows = this.rows.get(table.name)!
     const keys = this.keys.get(table.name)
@@ -362,7 +361,7 @@ export class Tables {
     this.db.run(`DROP TABLE ${quoted(table.name)}`)
   }
 
-  /** Records that the stored values lack the columns that a table gets. */
+  /** Records that the existing stored values lack the columns that `next` adds. */
   private addLacked(old: Table, next: Table): void {
     const keys = this.keys.get(next.name)
     const added = next.columns
@@ -423,7 +422,7 @@ export class Tables {
   }
 }
 
-/** The value of a key whose row describes it fully. */
+/** Rebuilds the stored value of a key that is not in `loose` from its row. */
 function storedValueOf(table: Table, row: Row, lacked: readonly string[] | undefined): StoredValue {
   const bytes = encodeRow(table, row, undefined, undefined, lacked)
   return { kind: ValueKind.messagePack, bytes, expiryMs: 0 }

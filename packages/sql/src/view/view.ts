@@ -33,7 +33,6 @@ import { KeyTable } from './key-table'
 import { type OversizedTables, tooLarge } from './oversized'
 import { type RowChange, Tables } from './tables'
 
-/** The parts of the engine that a view uses. */
 export interface ViewOwner {
   readonly store: SqlStore
   readonly ports: SqlPorts
@@ -42,33 +41,33 @@ export interface ViewOwner {
   openDatabase(): Database
   /** Whether `onChanges` wants the changes of this table. */
   isFollowed(table: string): boolean
-  /** Whether the table must stay although no request has used it. */
+  /** Whether the table must stay loaded even if no request has used it lately. */
   isKept(table: KeyTable): boolean
-  /** The database has had these changes. For a `KeyTable`, only its name is given. */
+  /** Rows have changed in the database. For a `KeyTable`, only its name is given. */
   onChanges(changes: readonly RowChange[], keyTable?: string): void
   /** Tables have been created, changed or dropped. */
   onSchema(): void
   /** The view may have become ready, fresher, or may have failed. */
   onProgress(): void
-  /** This view is closed, and a new one must be filled. */
+  /** The view is unusable. The owner must close it, and fill a new view. */
   onOutdated(): void
   onProblem(error: Error): void
 }
 
-/** While the view fills, rows that are older than this do not wait for others of their write. */
+/** During the initial load, rows older than this do not wait for the rest of their write. */
 const SETTLED_MS = 5_000
-/** The memory is measured again after this many bytes have come. */
+/** Memory use is measured again after this many bytes have arrived. */
 const MEASURE_BYTES = 32 * 1024
 const KEY_TABLES_MAX = 32
-/** A table of keys is dropped when it has not been used for this long. */
+/** A `KeyTable` is dropped when it has not been used for this long. */
 const KEY_TABLE_IDLE_MS = 600_000
-/** Each table that is refused costs a new scan. With more than this, the view fails. */
+/** The view fails beyond this many oversized tables, because each costs a full reload. */
 const OVERSIZED_MAX = 16
 
 /**
- * One database with all tables, which a mirror keeps current. Each batch of the mirror is applied
- * in one step between statements. A new schema is applied in place. Rarer events need a new view: a
- * table that does not fit, a failure of SQLite.
+ * An SQLite database with a copy of all tables, which a mirror keeps current. Each batch from the
+ * mirror is applied in one step, between statements. A new schema is applied in place. Rarer events
+ * need a new view: a table that exceeds the memory limit, or a failure of SQLite.
  */
 export class View implements MirrorSink {
   readonly db: Database
@@ -78,10 +77,10 @@ export class View implements MirrorSink {
   readonly keyTables = new Map<string, KeyTable>()
   /** The mirror's state, as far as its versions have reached the database. */
   state: MirrorState = { isComplete: false, currentMs: Number.NEGATIVE_INFINITY }
-  /** The stamp of the last schema that has come, and why it is not used, if so. */
+  /** The last schema that arrived: its stamp, and why it is unusable, if it is. */
   schemaStamp: StampText | undefined
   schemaProblem: string | undefined
-  /** When the last schema has come. */
+  /** When the last schema arrived. */
   schemaMs = Number.NEGATIVE_INFINITY
   /** The size of the database, as last measured. */
   databaseBytes = 0
@@ -128,12 +127,10 @@ export class View implements MirrorSink {
     return name === SCHEMA_KEY ? this.schemaStamp : this.tables.lastStampOf(name)
   }
 
-  /** See `MirrorDriver.catchUp`. */
   catchUp(): void {
     this.driver.catchUp()
   }
 
-  /** See `MirrorDriver.lacks`. */
   lacks(cell: Buffer): boolean {
     return this.driver.lacks(cell)
   }
@@ -163,7 +160,7 @@ export class View implements MirrorSink {
     this.release()
   }
 
-  /** Returns the table of a prefix. A new one begins to fill. */
+  /** Returns the table over a key prefix. If there is none, creates it and starts loading it. */
   keyTable(prefix: string): KeyTable {
     const { owner, db } = this
     let table = this.keyTables.get(prefix)
@@ -180,7 +177,7 @@ export class View implements MirrorSink {
           owner.onChanges([], changed.name)
         },
         onFlush: () => owner.onProgress(),
-        // Its subscriptions run again, and find the error.
+        // Make the table's subscriptions run again, so that they get the error.
         onEnd: ({ name }) => {
           if (this.error === undefined) owner.onChanges([], name)
           owner.onProgress()
@@ -189,17 +186,16 @@ export class View implements MirrorSink {
       })
       this.keyTables.set(prefix, table)
     }
-    // A table that has failed is dropped after a while even if it is asked for, and tried again.
+    // Use does not keep a failed table alive, so that it is dropped and retried after a while.
     if (table.error === undefined) table.usedMs = this.nowMs()
     return table
   }
 
-  /** Ends this view, and has the owner fill a new one. */
+  /** Has the owner replace this view by a new view. */
   outdate(): void {
     if (this.error === undefined) this.owner.onOutdated()
   }
 
-  /** May be called twice. */
   close(error?: Error): void {
     this.driver.close(error)
   }
@@ -278,7 +274,7 @@ export class View implements MirrorSink {
         this.tables.settle(this.nowMs(), () => undefined)
       })
     } catch (error) {
-      // A new view would fail in the same way.
+      // With no earlier tables, a new view would fail in the same way.
       if (old.tables.size === 0) throw error
       this.outdate()
     }
@@ -299,7 +295,7 @@ export class View implements MirrorSink {
     }
   }
 
-  /** Evicts the largest table if all together need too much memory. Tables of keys go first. */
+  /** Over the memory limit, evicts the largest table. Tables over key prefixes go first. */
   private checkMemory(): void {
     const { db, tables } = this
     const { limits, oversized } = this.owner
@@ -341,12 +337,12 @@ export class View implements MirrorSink {
   }
 }
 
-/** Whether `readSchema` has failed for a schema that must be neither ignored nor replaced. */
+/** Whether `readSchema` met a later release's schema, which we must not ignore or replace. */
 export function isOfLaterRelease(error: unknown): boolean {
   return (error as CassioError).code === 'CASSIO_REFUSED'
 }
 
-/** @throws as `decodeSchema`. */
+/** @throws like `decodeSchema`. */
 export function readSchema(
   value: StoredValue | undefined,
   databases: Pick<ViewOwner, 'openDatabase'>,

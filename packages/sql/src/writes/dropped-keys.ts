@@ -9,10 +9,10 @@ type Owner = Pick<ViewOwner, 'store' | 'limits' | 'openDatabase'>
 const DELETES_PER_COMMIT = 256
 
 /**
- * Deletes the keys of a dropped table or UNIQUE. It ignores the request's deadline.
+ * Deletes the keys of a dropped table or UNIQUE. Ignores the request's deadline.
  *
- * Each commit checks the schema, because another change may declare the same again meanwhile, and
- * the keys would then be those of new writes.
+ * Each commit checks the schema, because another schema change may meanwhile declare the same table
+ * or UNIQUE again, and the keys could then belong to new writes.
  *
  * @param dropped Names the table or UNIQUE in errors.
  */

@@ -33,23 +33,23 @@ export interface WriteRequest {
   readonly deadline: Deadline
 }
 
-/** A key as the cluster had it after a conflict, and the stamp that the view showed before. */
+/** A key as read from the cluster. It overrides the view's version, stamped `viewStamp`. */
 export interface Correction extends FoundKey {
   readonly viewStamp: StampText | undefined
-  /** When the read has ended. */
+  /** When the read finished. */
   readonly readMs: number
 }
 
 export interface DryRun {
   readonly results: SqlWriteResult[]
-  /** The rows come first. */
+  /** The keys to write: first the rows, then UNIQUE claims and sequences. */
   readonly touched: TouchedKey[]
-  /** If set, the run has no result, and must be repeated once it has this. */
+  /** If set, the run has no result, and must be repeated once these needs are met. */
   readonly lacks?: MissingReads
 }
 
 export interface MissingReads {
-  /** Keys to read as corrections. */
+  /** Keys that must be read from the cluster, and passed in as corrections. */
   readonly names: readonly string[]
   /** The view must be current up to this time. */
   readonly currentMs?: number
@@ -69,11 +69,12 @@ class TooStale {
 /**
  * Runs the statements of a write on the view, records the rows that they change, and rolls back.
  *
- * All of this happens in one step, and includes the stamps of the rows: a stamp that was looked up
- * later could belong to a version that the statements never saw, whose update would be lost.
+ * All of this is one synchronous step, including the lookup of the rows' stamps. A stamp that was
+ * looked up later could belong to a version that the statements never saw, and the commit would
+ * then overwrite that version.
  *
- * The rows come from SQLite's hook for changes. A session's changeset would omit an UPDATE that
- * changes nothing in the view, and that update would be lost if the view is stale.
+ * The rows come from SQLite's pre-update hook. A changeset of the session extension would omit an
+ * UPDATE that changes nothing in the view, and that update would be lost if the view is stale.
  */
 export function dryRun(
   statements: Statements,
@@ -83,12 +84,12 @@ export function dryRun(
 ): DryRun {
   const { db, tables } = statements.view
   const changed = new Map<string, ChangedRow>()
-  /** Whether the value is skipped, for each correction that has replaced the view's version. */
+  /** The keys that a correction has overridden, each with whether its value is now skipped. */
   const replaced = new Map<string, boolean>()
   let runningSql = ''
   const onChange = (name: string, valueAt: (column: number) => SqlValue, isDelete: boolean) => {
     const table = tables.schema.tables.get(name)!
-    // All columns are read, because that refuses text which a key could not store.
+    // Read all columns, because reading throws on text that is not UTF-8 and cannot be stored.
     const values = table.columns.map(({ isGenerated }, at) => (isGenerated ? null : valueAt(at)))
     const key = keyValues(table, values)
     if (key.includes(null)) {
@@ -125,7 +126,7 @@ export function dryRun(
   db.run('BEGIN')
   try {
     const colliding = showCorrections(tables, current, replaced)
-    // The keys were read at different times, or the view has a row that has changed since.
+    // The corrections were read at different times, or a row in the view is stale. Reread both.
     if (colliding.length > 0) return lacking(colliding, ports.clock.monotonicMs())
     if (current.size > 0) db.run('SAVEPOINT statements')
     const runAll = () => request.statements.map(runOne)
@@ -165,9 +166,9 @@ function lacking(names: readonly string[], currentMs?: number): DryRun {
 }
 
 /**
- * A value that the view skips may be a row under a schema that is still on its way. So a write
- * replaces it only once the view has all that was written before it.
- * @returns what the run lacks for that, if anything.
+ * A value that the view skips may be a valid row under a schema that has not arrived yet. So a
+ * write may replace it only after reading it, once the view is current up to that read.
+ * @returns what the run still lacks for that, if anything.
  */
 function proveSkipped(
   { state }: View,
@@ -181,8 +182,9 @@ function proveSkipped(
 }
 
 /**
- * A statement must not miss a row that is only waiting for its unique value to be released, nor one
- * that is older than a new UNIQUE and so has no claim.
+ * Requires a view so current that a statement misses no row of a table with a UNIQUE. It could miss
+ * a row that is skipped until another row's update arrives, or a row that predates a new UNIQUE and
+ * so has no claim.
  * @throws TooStale.
  */
 function checkCurrent(
@@ -199,7 +201,7 @@ function checkCurrent(
 }
 
 /**
- * @param replaced Gets the keys whose versions are replaced, each with whether it is now skipped.
+ * Applies corrections. `replaced` gets each overridden key, and whether it is now skipped.
  * @returns the keys of the rows that cannot be shown together, because of a UNIQUE.
  */
 function showCorrections(
@@ -215,7 +217,7 @@ function showCorrections(
   const news = [...corrections].filter(
     ([name, { stamp, value }]) => value === undefined || stamp !== tables.stampOf(name),
   )
-  // The first pass has removed all old versions, so that rows which have swapped values now fit.
+  // Two passes: the first removes all old versions, so that rows that swapped values then fit.
   return news
     .filter(collides)
     .filter(collides)
@@ -264,8 +266,8 @@ function touchedOf(
 }
 
 /**
- * A row that the view skips as a duplicate is not in SQLite's table, so SQLite finds its key free,
- * and even chooses it for the next new row. Only a REPLACE that names the key may overwrite it.
+ * A row that the view skips as a duplicate is not in SQLite's table. So SQLite finds its primary
+ * key free, and may even pick it for a new row. Only a REPLACE that names the key may overwrite it.
  */
 
 /** Whether a statement has the mode REPLACE, and does not leave the primary key to SQLite. */

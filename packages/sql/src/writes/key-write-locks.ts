@@ -10,7 +10,7 @@ import { ownKindOf } from '../unique/own-keys'
  */
 export class KeyWriteLocks {
   private readonly taken = new Set<string>()
-  /** The functions that wake the writes that wait for each key, the oldest first. */
+  /** For each key, the callbacks that wake the waiting writes, oldest first. */
   private readonly lines = new Map<string, Set<() => void>>()
 
   constructor(private readonly ports: SqlPorts) {}
@@ -19,7 +19,7 @@ export class KeyWriteLocks {
     return this.taken.has(name)
   }
 
-  /** @returns the function that ends the turn; undefined if another write has one of the keys. */
+  /** Locks the keys, and returns the unlock function; undefined if another write holds a key. */
   take(names: readonly string[]): (() => void) | undefined {
     const { taken } = this
     if (names.some((name) => taken.has(name))) return undefined
@@ -31,15 +31,15 @@ export class KeyWriteLocks {
   }
 
   /**
-   * Waits until no other write has one of the keys.
-   * @returns a function that the write must call after its next `take`, or when it gives up: that
-   *   wakes the next write if the key is still free. Undefined if `endMs` has come.
+   * Waits until no other write holds any of the keys.
+   * @returns a function that wakes the next waiting write if the key is still free. Call it after
+   * the next `take`, or on giving up. Undefined if `endMs` has passed.
    */
   async untilFree(names: readonly string[], endMs: number): Promise<(() => void) | undefined> {
     let passOn = () => {}
     for (;;) {
       const busy = names.filter((name) => this.taken.has(name))
-      // The row's key will be another in the next run, but the sequence stays.
+      // Prefer the sequence: a rerun picks a new AUTOINCREMENT key, but needs the same sequence.
       const name = busy.find((each) => ownKindOf(each) === 'sequence') ?? busy[0]
       if (name === undefined) return passOn
       passOn()

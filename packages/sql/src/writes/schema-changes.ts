@@ -38,7 +38,7 @@ interface Owner
 
 const FEATURE = 'this schema, which nodes of 0.2.0 cannot read'
 
-/** Compares a schema with the stored one, and with the rows of the view. */
+/** Plans the change to a new schema, and checks that the existing rows fit that schema. */
 export async function planChange(
   owner: Owner,
   params: SqlSchemaParams,
@@ -66,7 +66,7 @@ export async function planChange(
   for (const table of next.tables.values()) {
     const grows = plan.steps.some((step) => step.table === table.name && step.action !== 'drop')
     if (!grows || !old.tables.has(table.name)) continue
-    // A caller could learn what the rows contain by testing them with a CHECK of its choice.
+    // Without read access, a caller could probe the rows' contents with a CHECK of its choice.
     requireAccess(access, 'read', [prefixOf(table.name)])
     await checkRows(owner, table, deadline, mistakes)
   }
@@ -88,7 +88,7 @@ function noticesOf(old: Schema, next: Schema): string[] {
   return notices
 }
 
-/** Views skip a row that does not fit its table, so a change of the table could hide rows. */
+/** Reports rows that do not fit the new table, because views would hide such rows. */
 async function checkRows(
   owner: Owner,
   table: Table,
@@ -106,7 +106,7 @@ async function checkRows(
   mistakes.add(invalid(`rows of ${table.name} do not fit the new schema: ${reason}`, advice))
 }
 
-/** Replaces the stored schema if it is still the one that the plan was made for. */
+/** Plans and stores a new schema. Plans again if the stored schema has changed meanwhile. */
 export async function applyChange(
   owner: Owner,
   params: SqlSchemaParams,
@@ -142,8 +142,8 @@ export async function applyChange(
     const seen = await seenOf(owner.store, '', [[SCHEMA_KEY, found.stamp]], timeoutMs)
     const refusal = await addition?.finish(bytes)
     if (refusal !== undefined) {
-      // Only keys that the schema in force does not use are deleted. The caller must learn of the
-      // duplicate, whatever becomes of them.
+      // `deleteDropped` spares the prefixes that the schema in force uses. Its errors are ignored,
+      // because the caller must get the error about the duplicate.
       const prefixes = [...tables.map(prefixOf), ...unused, ...claimPrefixesBeyond(next, old)]
       for (const prefix of prefixes) await deleteDropped(owner, prefix, '', access).catch(() => {})
       throw refusal
@@ -154,7 +154,7 @@ export async function applyChange(
   }
 }
 
-/** The prefixes of the claims that only `schema` needs, in the tables that both schemas have. */
+/** The key prefixes of the UNIQUEs that only `schema` has, in tables that both schemas have. */
 function claimPrefixesBeyond(schema: Schema, other: Schema): string[] {
   return [...schema.tables.values()]
     .flatMap((table) => claimedBeyond(table, other.tables.get(table.name) ?? table))

@@ -10,33 +10,33 @@ import type { SqlStore } from '../ports'
 import type { View } from '../view/view'
 
 /**
- * Names a write, so that any view can wait for it. A view has the write when it shows a version of
- * each key that is newer than the stamp here.
+ * Identifies a write, so that any view can wait for it. A view has the write once it shows, for
+ * each key, a version that is newer than the stamp in the token.
  *
- * A transaction does not report its stamps; only the previous stamps of its keys are known. These
- * are not enough: a view that follows a node of an earlier release may show a rival write that has
- * lost. So the first key is read after the commit. The other rows of the write appear together with
- * that one.
+ * A transaction does not report its new stamps, so only the keys' previous stamps are known. Those
+ * are not enough: a view that follows a node of an earlier release may show a competing write that
+ * has lost. So the first key is read back after the commit, to learn its new stamp. The write's
+ * other rows become visible together with that key.
  */
 export interface SeenToken {
-  /** The id in the write's mark. Empty for a single row. */
+  /** The id in the write's `WriteMark`. Empty if the write changed a single key. */
   readonly writeId: string
   /** The keys, each with a stamp that is older than the write. */
   readonly keys: readonly (readonly [name: string, before: StampText])[]
 }
 
-/** The text for a write of more keys has only its id. */
+/** If a write has more keys than this, its formatted token has only the write's id. */
 const LISTED_KEYS_MAX = 8
 const AFTER_MAX = 100
 
 export const NOTHING_SEEN: SeenToken = { writeId: '', keys: [] }
 
-/** No version is newer, so a view must prove by its freshness that it has the write. */
+/** The highest stamp. No version is newer, so only the view's freshness can prove the write. */
 const UNKNOWN_STAMP = 'f'.repeat(NO_STAMP.length)
 
 /**
  * Makes the token of a write. Call it after the commit. It never fails.
- * @param keys With the stamps that the transaction has confirmed.
+ * @param keys The written keys, each with its stamp before the write.
  */
 export async function seenOf(
   store: SqlStore,
@@ -63,7 +63,7 @@ export function formatSeen({ writeId, keys }: SeenToken): string {
 }
 
 /**
- * Keys that the caller may not read are left out: the wait would show when they have changed.
+ * Parses tokens. Drops keys that the caller may not read: the wait would reveal their changes.
  * @throws CassioError CASSIO_INVALID.
  */
 export function parseAfter(after: SqlTerms['after'], access: SqlAccess | undefined): SeenToken[] {
@@ -79,9 +79,9 @@ export function parseAfter(after: SqlTerms['after'], access: SqlAccess | undefin
 }
 
 /**
- * @param askedMs A time after the write was acknowledged. If the stamps prove nothing, as for a row
- *   that was written and deleted before the view saw it, the view has the write when it is current
- *   up to then.
+ * Whether the view has a write. Stamps may prove nothing, as for a row that was written and deleted
+ * before the view saw it. So a view also has the write once it is current up to `askedMs`.
+ * @param askedMs A time after the write was acknowledged.
  */
 export function hasSeen(view: View, seen: SeenToken, askedMs: number): boolean {
   return view.state.currentMs >= askedMs || showsWrite(view, seen)
@@ -92,7 +92,7 @@ export function showsWrite(view: View, { writeId, keys }: SeenToken): boolean {
   if (writeId !== '' && view.holdBack.hasReleased(writeId)) return true
   if (keys.length === 0) return writeId === ''
   return keys.every(([name, before]) => {
-    // A key loses its stamp when its tombstone is purged, so a known delete may be an older one.
+    // A key loses its stamp when its tombstone is purged, so this delete may predate the write.
     const isDoubtful = before === NO_STAMP && view.tables.wasDeleted(name)
     return !isDoubtful && (view.lastStampOf(name) ?? '') > before
   })

@@ -11,24 +11,25 @@ import { encodeRow, type Fields, type Row } from '../rows'
 import type { Table } from '../schema/schema'
 import { claimedOf, ownKindOf } from '../unique/own-keys'
 
-/** A row, claim or sequence that the write changes, and the version of it that it saw. */
+/** A row, UNIQUE claim or sequence that a write changes, with the version that the dry run saw. */
 export interface TouchedKey {
   readonly name: string
   readonly table: Table
   readonly row: Row | undefined
   readonly stamp: StampText
   readonly isThere: boolean
-  /** The fields to store besides the columns. Without these and a row, the key is deleted. */
+  /** The fields to store besides the columns. With neither `kept` nor `row`, the key is deleted. */
   readonly kept: Fields | undefined
   readonly expiryMs: number
 }
 
-/** A deleted row leaves its mark for this long. Views that lag more have had a gap. */
+/** A deleted row keeps its `WriteMark` this long. A view that lags more has had a watch gap. */
 const DELETED_MS = 60_000
 
 /**
- * The transaction that stores the keys if they are still as the statements saw them.
- * @param writeId Marks the keys, if there are several.
+ * Builds the transaction that stores the keys, provided that they still have the stamps that the
+ * statements saw.
+ * @param writeId The id for the keys' `WriteMark`. Empty for a single key.
  * @throws CassioError CASSIO_REFUSED, with `rowsMax`.
  */
 export function transactionOf(touched: readonly TouchedKey[], writeId: string): TransactionParams {
@@ -57,7 +58,7 @@ export function transactionOf(touched: readonly TouchedKey[], writeId: string): 
   return { reads, writes }
 }
 
-/** The error for a write that was stopped at a row of this table, because it has too many. */
+/** The error for a write that exceeded the limit on rows while it changed this table. */
 export function tooManyRows(table: Table): CassioError {
   const keysPerRow = 1 + claimedOf(table).length
   const rowsMax = Math.floor((WRITE_KEYS_MAX - Number(table.isAutoincrement)) / keysPerRow)

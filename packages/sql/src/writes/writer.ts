@@ -16,7 +16,6 @@ import { KeyWriteLocks } from './key-write-locks'
 import { formatSeen, NOTHING_SEEN, type SeenToken, seenOf } from './seen'
 import { transactionOf } from './transaction'
 
-/** The parts of the engine that writes use. */
 export interface WriterOwner
   extends Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'> {
   /** Calls `run` as soon as the view is ready for the request. */
@@ -28,7 +27,6 @@ export interface WriterOwner
   untilSeen(seen: SeenToken, deadline: Deadline): Promise<void>
 }
 
-/** More writes than this at a time are refused. */
 const WRITES_MAX = 10_000
 const READS_IN_FLIGHT_MAX = 64
 /** After this many conflicts a write pauses between its runs, up to `PAUSE_MS_MAX`. */
@@ -52,7 +50,7 @@ const PAUSE_MS_MAX = 100
  * Writes of this view that change the same key take turns, since all but one would lose step 2.
  */
 export class Writer {
-  /** The keys of the writes between steps 2 and 4. */
+  /** Locks the keys of a write from step 2 to step 4. */
   private readonly keyLocks: KeyWriteLocks
   private running = 0
 
@@ -133,7 +131,7 @@ export class Writer {
     }
   }
 
-  /** Reads keys as corrections, and then the rows that the claims among them name. */
+  /** Reads keys into `corrections`. For a UNIQUE claim, then also reads the row that it names. */
   private async read(
     names: readonly string[],
     viewStamps: readonly (StampText | undefined)[],

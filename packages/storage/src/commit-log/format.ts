@@ -43,8 +43,8 @@ export interface SegmentHeader {
   readonly first: number
   readonly createdMs: number
   /**
-   * Valid bytes of segment `number - 1`: those known to be durable when this segment was created. 0
-   * when there was none. An empty batch may follow them, whole or torn.
+   * Valid bytes of segment `number - 1`: the bytes known to be durable when this segment was
+   * created, or 0 if there was no such segment. An empty batch may follow them, whole or torn.
    */
   readonly previousBytes: number
 }
@@ -57,7 +57,7 @@ export interface BatchHeader {
   readonly cells: number
 }
 
-/** The CRC-32 of each piece, computed from seed 0; undefined where it is not known. */
+/** The CRC-32 of each buffer of a batch, computed from seed 0; undefined where it is not known. */
 export type Checksums = readonly (number | undefined)[]
 
 /** A decoded segment header, or why it is invalid. `seed` binds the batches to their file. */
@@ -105,7 +105,7 @@ export function decodeSegmentHeader(bytes: Buffer): SegmentHeaderReading {
 
 /**
  * Writes the header of a batch that consists of `cells`, in this order.
- * @param checksums CRC-32s of `cells`, where known; these pieces are not read again.
+ * @param checksums The CRC-32 of each buffer in `cells`, where known. Those are not read again.
  */
 export function encodeBatchHeader(
   target: Buffer,

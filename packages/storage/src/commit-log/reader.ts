@@ -17,18 +17,14 @@ const NO_BYTES = Buffer.alloc(0)
 export interface SegmentEnd {
   /** The offset after the last batch before any damage. */
   readonly validBytes: number
-  /**
-   * Whether the last valid batch is an empty one, which proves that everything before it is
-   * durable.
-   */
+  /** Whether the last valid batch is empty, which proves that everything before it is durable. */
   readonly closed: boolean
   /** The fault at `validBytes`; undefined when the file ends there. */
   readonly fault: string | undefined
 }
 
-/** A window that is being read. */
+/** A read of one window of the file, which may still be running. */
 interface Fetch {
-  /** Its offset in the segment. */
   readonly offset: number
   readonly bytes: Buffer
   /** Resolves to the number of bytes read. */
@@ -36,8 +32,8 @@ interface Fetch {
 }
 
 /**
- * Feeds one segment to a `BatchReader`, and stops at the first damage. The next window is read
- * while the batches of the current one are visited.
+ * Feeds one segment to a `BatchReader`, and stops at the first damage. The file is read in windows.
+ * The next window is read while the batches of the current window are visited.
  */
 export class SegmentReader {
   private readonly batches: BatchReader<BatchHeader>
@@ -125,7 +121,7 @@ export class SegmentReader {
 
   /** Moves the window to `offset`, so that it holds at least `bytes` bytes from there on. */
   private async load(offset: number, bytes: number): Promise<void> {
-    // Large enough for the largest batch so far, so that the next window begins with a whole batch.
+    // Fit the largest batch so far, so that a window that is read ahead holds a whole batch.
     this.windowBytes = Math.max(this.windowBytes, bytes)
     const { ahead } = this
     this.ahead = undefined
@@ -138,10 +134,7 @@ export class SegmentReader {
     this.batches.setWindow(offset, fetch.bytes.subarray(0, read))
   }
 
-  /**
-   * Begins to read the next window, from the first batch that the current window does not hold
-   * whole.
-   */
+  /** Begins to read the next window, from the first batch that is not wholly in this window. */
   private readAhead(): void {
     const { offset, bytes } = this.batches
     let next = offset

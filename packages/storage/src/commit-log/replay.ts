@@ -30,21 +30,18 @@ export interface ReplayTarget {
    */
   beginSegment(number: number, bytesAhead: number): void
   /**
-   * Valid cells, `bytes[from..to)`, one after the other; valid during the call only.
-   * @param offset Offset of the first one in the segment.
+   * Receives consecutive valid cells in `bytes[from..to)`. The buffer is valid only during the
+   * call.
+   * @param offset Offset of the first cell in the segment.
    */
   cells(bytes: Buffer, from: number, to: number, offset: number): void
 }
 
-/** A summary of the replayed log. */
 export interface ReplayReport {
   readonly segments: number
   readonly cells: number
   readonly bytes: number
-  /**
-   * Bytes cut off the end of the last segment, which a crash had left unfinished; 0 after a clean
-   * stop.
-   */
+  /** Bytes of an unfinished write cut off the end of the last segment; 0 after a clean stop. */
   readonly tornBytes: number
 }
 
@@ -88,7 +85,7 @@ export class LogReplay {
 
   /**
    * May be called once.
-   * @returns the segments, oldest first, with their valid parts durable, and what was found.
+   * @returns the segments, oldest first, with their valid parts durable, and a summary.
    * @throws CassioError CASSIO_CORRUPT, which names the file and the offset; the disk's own errors.
    */
   async run(): Promise<{ sealed: SealedSegment[]; report: ReplayReport }> {
@@ -132,7 +129,7 @@ export class LogReplay {
     }
     const last = segments.at(-1)
     if (last === undefined) return []
-    // The manifest is written before a segment whose header refers to it.
+    // The manifest records `first` before any segment header does, so it must not be behind.
     if (last.header.first > this.first) {
       const says = `it says that segments below ${last.header.first} are no longer needed`
       throw damaged(last.path, 0, `${says}, but the manifest is older and needs ${this.first}`)
@@ -161,8 +158,8 @@ export class LogReplay {
       const claim = `segment ${header.number}, which needs those from ${header.first} on`
       throw damaged(path, 0, `its header says that it is ${claim}`)
     }
-    // Batches follow only once the header is durable. So a file that is longer than a header had a
-    // valid one, and so did every segment but the last.
+    // Batches are appended only once the header is durable. So only the last segment can have an
+    // unfinished header, and only if nothing follows that header.
     if (isLast && bytes <= SEGMENT_HEADER_BYTES && !reading.whole) {
       await this.ports.disk.unlink(path)
       await syncDirectory(this.ports.disk, this.directory)
@@ -222,12 +219,12 @@ export class LogReplay {
         }
         const tornBytes = segment.bytes - validBytes
         this.tornBytes += tornBytes
-        // No acknowledged write is lost: a crash or a kill leaves such an end.
+        // No acknowledged write is lost: a torn end is normal after a crash or a kill.
         const fields = { path, at: validBytes, tornBytes, fault }
         this.ports.logger.info('an unfinished write was cut off the end of the log', fields)
       }
-      // The bytes before the empty batch were durable when it was written. The empty batch itself
-      // may not be durable.
+      // A cleanly closed segment ends with an empty batch. The bytes before that batch were durable
+      // when it was written, but the batch itself may not be.
       const durableBytes = closed ? validBytes - BATCH_HEADER_BYTES : validBytes
       return { durableBytes, isSealed: closed && !isTorn }
     })
@@ -268,13 +265,13 @@ export class LogReplay {
   }
 
   /**
-   * Makes the valid part of the last segment durable.
+   * Makes the valid part of the last segment durable, normally with `rewrite`.
    * @returns the size of its file afterwards.
    *
-   * A full disk may lack the space for a copy, but the store must still open for reads. So the part
-   * that is not needed is cut off first, often some megabytes of zeros. If that does not free
-   * enough, the file stays and is synced. In that case cells may still be lost in a power cut, if a
-   * sync of the previous process had failed.
+   * A full disk may lack the space for a copy, but the store must still open for reads. Then the
+   * file is truncated to its valid part, which often frees some megabytes of zeros, and the copy is
+   * tried again. If that fails too, the file is only synced. Its cells may then still be lost in a
+   * power cut, if a sync of the previous process had failed.
    */
   private async replace(segment: FoundSegment, validBytes: number): Promise<number> {
     const { disk, logger } = this.ports

@@ -35,7 +35,7 @@ export class Segment {
 
   /**
    * Creates the file. When this resolves, the file and its header survive a power cut. So any bytes
-   * that recovery finds after a segment header were written after that header was durable. When it
+   * that recovery finds after a segment header were written after that header was durable. If this
    * rejects, the file may exist; call `removeIfThere` before you create it again.
    */
   static async create(disk: Disk, directory: string, header: SegmentHeader): Promise<Segment> {
@@ -136,7 +136,7 @@ export class Segment {
   }
 
   async close(): Promise<void> {
-    // The caller of `sync` has received its error.
+    // A failed sync was already reported to the caller of `sync`.
     await this.lastSync.catch(() => {})
     await this.file.close()
   }

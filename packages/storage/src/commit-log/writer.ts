@@ -17,7 +17,7 @@ export interface LogSettings {
   readonly sync: SyncMode
   readonly syncIntervalMs: number
   readonly segmentBytes: number
-  /** The event loop itself writes batches of up to this size, as long as that is quick. */
+  /** Batches up to this size are written synchronously, as long as such writes are quick. */
   readonly inlineWriteBytesMax: number
   /** Disk space that the log leaves to other files. */
   readonly diskReserveBytes: number
@@ -33,7 +33,7 @@ export interface LogPorts {
 const RESERVE_DIVISOR = 16
 
 /**
- * No zeros are preallocated for larger batches: these fill them quickly, and every byte would be
+ * Larger batches get no preallocation: they would soon overwrite the zeros, so every byte would be
  * written twice.
  */
 const PREALLOCATED_BATCH_BYTES_MAX = 256 * 1024
@@ -43,7 +43,7 @@ export interface SealedSegment {
   readonly number: number
   /** Bytes of its valid part, which is durable. */
   readonly durableBytes: number
-  /** Size of the file. An empty batch may follow the valid part, and zeros. */
+  /** Size of the file. An empty batch and zeros may follow the valid part. */
   readonly fileBytes: number
 }
 
@@ -53,14 +53,14 @@ export interface SegmentSize {
 }
 
 /**
- * Appends batches to the commit log, begins new segments, syncs as the mode says, and removes
- * segments that are no longer needed.
+ * Appends batches to the commit log, begins new segments, syncs as the sync mode requires, and
+ * removes segments that are no longer needed.
  *
  * A segment is synced before its successor is created, in every mode. So no crash damages a segment
  * that has a successor, and recovery may treat such damage as an error.
  *
- * After an error for which `isDiskFull` holds, no byte of the batch counts and the log can be used
- * again. After any other error it must not be written again.
+ * If a write fails because the disk is full (`isDiskFull`), the whole batch is discarded and the
+ * log can be used again. After any other error the log must not be written again.
  */
 export class LogWriter {
   /** Number of successful syncs. */
@@ -72,7 +72,7 @@ export class LogWriter {
   cellsSegment = 0
   cellsAt = 0
   private current: Segment | undefined
-  /** Whether the creation of a segment has failed: its file may exist. */
+  /** Whether the last attempt to create a segment failed, and may have left a file behind. */
   private halfMade = false
   private syncTimer: Timer | undefined
   private readonly inline: InlineWrites
@@ -80,8 +80,8 @@ export class LogWriter {
 
   /**
    * @param sealed The segments that recovery found, oldest first; nothing is appended to them. The
-   *   first batch creates the next segment.
-   * @param first The oldest segment that is needed; above `sealed` when none is.
+   * first batch creates the next segment.
+   * @param first The oldest segment that is needed, or a number above all of `sealed` if none is.
    * @param onSyncFailed Called when any sync has failed: nothing may be written after that.
    */
   constructor(
@@ -96,15 +96,11 @@ export class LogWriter {
     this.preallocatedBytesMax = Math.min(share, PREALLOCATED_BYTES_MAX)
   }
 
-  /**
-   * The longest write or sync of the last 30 to 60 seconds in milliseconds, including unfinished
-   * ones.
-   */
+  /** The longest write or sync of the last 30 to 60 seconds, including unfinished ones. */
   get slowestSyncMs(): number {
     return this.syncTimes.slowestMs(this.ports.clock.monotonicMs())
   }
 
-  /** The number of the next segment. */
   get nextNumber(): number {
     return Math.max(this.current?.number ?? this.sealed.at(-1)?.number ?? 0, this.first - 1) + 1
   }
@@ -158,16 +154,16 @@ export class LogWriter {
 
   /**
    * Whether `appendNow` would accept a batch of `bytes` bytes. The batch must be small, the sync
-   * mode must not wait for the disk, no new segment may be due, and recent writes by the event loop
-   * must have been quick.
+   * mode must not wait for the disk, no new segment may be due, and recent synchronous writes must
+   * have been quick.
    */
   takesNow(bytes: number, fresh: boolean): boolean {
     return this.settings.sync !== 'group' && !this.mustRoll(fresh) && this.inline.takes(bytes)
   }
 
   /**
-   * Like `append`, but done before it returns. Throws the same errors. When the disk is full, the
-   * caller must call `rewind` and wait for it before the next batch.
+   * Like `append`, but synchronous. Throws the same errors. When the disk is full, the caller must
+   * call `rewind` and wait for it before the next batch.
    */
   appendNow(cellCount: number, cells: readonly Buffer[], checksums?: Checksums): void {
     const segment = this.current
@@ -261,8 +257,8 @@ export class LogWriter {
   }
 
   /**
-   * Ends the current segment with an empty batch. It proves that everything before it is durable,
-   * so that recovery can tell damage there from a torn end.
+   * Ends the current segment with an empty batch. That batch proves that everything before it is
+   * durable, so recovery can tell real damage from a write that a crash has torn.
    */
   async close(): Promise<void> {
     this.halt()
@@ -297,7 +293,7 @@ export class LogWriter {
     return `${this.settings.directory}/${segmentName(number)}`
   }
 
-  /** Appends the empty batch that closes a segment. A full disk leaves it out, as a crash does. */
+  /** Appends the empty batch that closes a segment. On a full disk it is omitted, as in a crash. */
   private async appendClosingBatch(segment: Segment): Promise<void> {
     try {
       await segment.append(0, [])
@@ -349,10 +345,7 @@ export class LogWriter {
     }
   }
 
-  /**
-   * Starts the timer, unless it runs: it fires `syncIntervalMs` after the oldest batch that is not
-   * durable.
-   */
+  /** Schedules a sync `syncIntervalMs` after the oldest batch that is not yet durable. */
   private armSync(): void {
     this.syncTimer ??= this.ports.timers.after(this.settings.syncIntervalMs, () => {
       this.syncTimer = undefined
@@ -394,7 +387,7 @@ export class SyncTimes {
     this.running.splice(this.running.indexOf(begunMs), 1)
   }
 
-  /** The longest time of the last 30 to 60 seconds in milliseconds, including unfinished ones. */
+  /** The longest write or sync of the last 30 to 60 seconds, including unfinished ones. */
   slowestMs(nowMs: number): number {
     this.turnWindow(nowMs)
     const runningMs = nowMs - Math.min(nowMs, ...this.running)

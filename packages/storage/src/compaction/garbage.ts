@@ -5,15 +5,15 @@ import type { ValueFileId } from '../values/value-file-id'
 /** Value files are compacted when their garbage exceeds this share of the live data. */
 const GARBAGE_SHARE = 0.2
 /**
- * The most that one merge moves, as a share of the live data: moving takes that much space before
- * any is freed.
+ * One merge moves at most this share of the live data, because the moved values take up new space
+ * before the old files are deleted.
  */
 const MOVED_SHARE = 0.1
 /** A file with a smaller share of garbage is not compacted. */
 const FILE_GARBAGE_SHARE = 0.1
 /**
- * Like `FILE_GARBAGE_SHARE`, on a full disk. Not 0, because headers count as garbage too and would
- * cause endless rewrites.
+ * Replaces `FILE_GARBAGE_SHARE` on a full disk. It is not 0 because headers count as garbage too,
+ * so every file would be rewritten endlessly.
  */
 const FILE_GARBAGE_SHARE_FULL = 0.02
 
@@ -28,7 +28,7 @@ export interface GarbageInput {
   readonly stuck: ReadonlySet<ValueFileId>
   /** Less garbage than this is not worth a merge. */
   readonly garbageBytesMin: number
-  /** Whether the disk is full: then all garbage should go. */
+  /** Whether the disk is full. Then even a little garbage is worth a merge. */
   readonly isFull: boolean
   /** Disk space that a merge may use before it frees any. */
   readonly headroomBytes: number
@@ -43,12 +43,13 @@ export function garbageBytes({ files, tables }: Pick<GarbageInput, 'files' | 'ta
 }
 
 /**
- * Picks the value files to compact: the next merge moves their values, after which they can be
- * deleted. Files with the highest share of garbage are picked first. Picks none while garbage is a
- * small share of the data. Pure.
+ * Picks the value files to compact. Value files hold large values outside the tables. The next
+ * merge moves the live values out of the picked files, which can then be deleted. Files with the
+ * highest share of garbage are picked first. Picks none while garbage is a small share of the data.
+ * Pure.
  *
  * @see Rosenblum, Ousterhout, "The Design and Implementation of a Log-Structured File System", SOSP
- *   1991.
+ * 1991.
  */
 export function pickValueFiles(input: GarbageInput): ValueFileId[] {
   const { tables, stuck, garbageBytesMin, isFull, headroomBytes } = input
@@ -71,7 +72,7 @@ export function pickValueFiles(input: GarbageInput): ValueFileId[] {
   for (const each of files) {
     if (left <= threshold / 2 || each.live > each.bytes * liveMax) break
     if (unmovable.has(each.file) || moved + each.live > headroomBytes) continue
-    // A single file may exceed the limit, or it would never be compacted.
+    // The first file may exceed `movedMax`, or a large file would never be compacted.
     if (moved + each.live > movedMax && picked.length > 0) break
     picked.push(each.file)
     moved += each.live
@@ -106,7 +107,7 @@ function byLiveShare({ files, tables }: Pick<GarbageInput, 'files' | 'tables'>) 
     .sort((a, b) => a.live / a.bytes - b.live / b.bytes)
 }
 
-/** The bytes that these tables need of each value file. */
+/** For each value file, the number of its bytes to which these tables refer. */
 export function bytesUsed(
   tables: readonly { readonly info: Pick<TableInfo, 'values'> }[],
 ): Map<ValueFileId, number> {

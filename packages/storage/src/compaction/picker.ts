@@ -5,7 +5,6 @@ import type { ValueFileId } from '../values/value-file-id'
 import { bottomOf, diskBytesOf, isSeries, plainBytesOf, type SizedInfo, weightOf } from './sizes'
 import { groupDisjoint, pickTier } from './tiers'
 
-/** The properties of a table that the picker uses. */
 export type PickedInfo = SizedInfo &
   Pick<TableInfo, 'number' | 'cells' | 'first' | 'last' | 'format'>
 
@@ -23,23 +22,23 @@ export interface DataRun {
   readonly damaged: boolean
   /**
    * Whether a running merge uses part of this run. The store may call the picker meanwhile for a
-   * second worker, so that runs do not pile up during a full merge. Then only tiers are picked.
-   * Default false.
+   * second worker, so that runs do not pile up during a full merge. The picker then only merges
+   * upper runs of similar size. Default false.
    */
   readonly busy?: boolean
 }
 
 export interface DeleteTable extends PickedTable {
   /**
-   * Whether a full merge has used or written this table since its creation: then the values that
-   * its tombstones cover are gone. The output of a purge job is applied if all its inputs were.
+   * Whether a full merge has used or written this table, so that the values which its tombstones
+   * cover are gone. The output of a purge job is applied if all its inputs were.
    */
   readonly applied: boolean
   /**
-   * Whether a purge job has read or written this table, and nothing has changed since that would
-   * let it purge more. The store clears this flag on all delete tables when it opens, when a full
-   * merge ends, and when proofs advance. It clears it on one table when some of that table's
-   * partitions are dropped.
+   * Whether a purge job has read or written this table, and a second job could purge no more. The
+   * store clears this flag on all delete tables when it opens, when a full merge ends, and when
+   * more tombstones are proven to be on all replicas. It clears the flag on one table when some of
+   * that table's partitions are dropped.
    */
   readonly tried: boolean
   readonly damaged: boolean
@@ -50,7 +49,7 @@ export interface PickerInput {
   readonly deletes: readonly DeleteTable[]
   /** Wall-clock time. */
   readonly nowMs: number
-  /** Whether tombstones can be purged at all: false where nothing is ever proven. */
+  /** Whether tombstones can be purged at all. False if `TombstoneProof` never proves any. */
   readonly proofsPossible: boolean
   /**
    * Whether the disk is full. Then even a few tombstones cause a merge, and so do overwritten
@@ -64,7 +63,7 @@ export interface PickerInput {
   readonly isQuiet?: boolean
   /** Whether new tables get format 2. Then large ones of format 1 are rewritten. Default false. */
   readonly writesFormat2?: boolean
-  /** Value files to compact: see `garbage`. Default none. */
+  /** Value files to compact, as chosen by `garbage.ts`. Default none. */
   readonly moved?: readonly ValueFileId[]
   readonly options: PickerOptions
 }
@@ -73,21 +72,18 @@ export interface PickerOptions {
   /** This many runs of similar size are merged into one; 2 or more. */
   readonly tierRuns: number
   /**
-   * All runs are merged into the bottom run when the others have more than this share of its
-   * weight: see `sizes`.
+   * All runs are merged into the bottom run when the upper runs exceed this share of its size. See
+   * `weightOf` in `sizes.ts` for how that size is measured.
    */
   readonly spaceShare: number
-  /**
-   * The merge into the bottom run is skipped while the upper runs have fewer bytes than this,
-   * because it would free little space.
-   */
+  /** Upper runs with fewer bytes than this are not worth merging into the bottom run. */
   readonly spaceBytesMin: number
 }
 
 /**
- * With these values and uniform overwrites, each byte is written 5 times, log and flush included,
- * if the data is ten times the size of a memtable. If it is a hundred times that size, each byte is
- * written 6 times. The store takes less than 1.5 times the size of its data.
+ * With these values and uniform overwrites, write amplification (log and flush included) is 5 if
+ * the data is ten times the size of a memtable, and 6 if it is a hundred times that size. Space
+ * amplification stays below 1.5.
  */
 export const PICKER_DEFAULTS: PickerOptions = Object.freeze({
   tierRuns: 4,
@@ -103,11 +99,11 @@ export type Compaction =
       /** The run to which the outputs are added, in place of the inputs. */
       readonly outputRun: number | 'new'
       /**
-       * Whether all undamaged data takes part. Afterwards the delete tables that were used are
-       * applied.
+       * Whether all undamaged data tables are inputs. The delete tables that such a merge has used
+       * count as `applied` afterwards.
        */
       readonly full: boolean
-      /** Value files whose values are moved. */
+      /** Value files that the merge empties by moving their live values. */
       readonly moved?: readonly ValueFileId[]
       readonly reason: string
     }
@@ -120,57 +116,54 @@ export type Compaction =
 
 /** With more upper runs than this, some are merged whatever their sizes. */
 const UPPER_RUNS_MAX = 8
-/**
- * On a full disk all runs are merged when the upper ones have more than this share of the merged
- * bytes.
- */
+/** A full disk causes a full merge once the upper runs exceed this share of the merged bytes. */
 const FULL_DISK_SHARE = 0.05
 /**
- * In a quiet store all runs are merged if compressing the upper ones frees more than this share of
- * the plain bytes that the merge reads.
+ * In a quiet store, all runs are merged if compressing the upper runs frees more than this share of
+ * the uncompressed size of all runs.
  */
 const QUIET_SAVING_SHARE = 0.05
 /** Unapplied tombstones cause a full merge when they exceed this share of the cells. */
 const DELETES_SHARE = 0.2
 /**
- * `DELETES_SHARE` is lowered, down to this, where most of the data lies in value files, which a
- * merge need not rewrite.
+ * The lower bound for `DELETES_SHARE`, which is scaled down by the share of the data that lies in
+ * value files. A merge need not rewrite those files, so it is cheaper.
  */
 const DELETES_SHARE_MIN = 0.01
 /** Fewer tombstones than this are not worth a full merge, unless all the data is small. */
 const DELETES_MIN = 1_000
 const SMALL_DATA_BYTES = 1024 * 1024
-/** Tables are rewritten when at least this share of them was dropped. */
+/** A table is rewritten when at least this share of its partitions was dropped. */
 const DROPPED_SHARE = 0.25
 /** Smaller tables of format 1 may stay: their filter and index are no larger than a block. */
 const OUTDATED_BYTES_MIN = 256 * 1024
 
 /**
- * Picks the next compaction; undefined when nothing needs one. Pure.
+ * Picks the next compaction; undefined when none is needed. Pure.
  *
- * The strategy is lazy levelling: one large run at the bottom has most of the data, and the runs
- * above it are merged in tiers, each with others of similar size. An overwritten cell exists only
- * as long as its newer version is above the bottom run, so the size of the upper runs bounds the
- * wasted space. The tiers keep the number of times that a cell is rewritten logarithmic. Versions
- * are ordered by their stamps, not by the age of their runs, so any runs may be merged with each
- * other.
+ * The strategy is lazy levelling: one large run at the bottom has most of the data, and the upper
+ * runs are merged in tiers, each with others of similar size. An overwritten cell exists only as
+ * long as its newer version is in an upper run, so the size of the upper runs bounds the wasted
+ * space. The tiers keep the number of times that a cell is rewritten logarithmic. Versions are
+ * ordered by their stamps, not by the age of their runs, so any runs may be merged with each other.
+ * Tombstones are not in the runs, but in separate delete tables.
  *
  * The reasons for a compaction, most urgent first:
  *
- * 1. The upper runs are large compared to the bottom one. Merging all bounds the wasted space.
+ * 1. The upper runs are large compared to the bottom run. A full merge bounds the wasted space.
  * 2. Enough upper runs are of similar size. Merging these bounds the runs that a read searches.
  * 3. Value files have much garbage.
  * 4. Many tombstones have not been applied to all data.
  * 5. Half the cells of a table have expired.
  * 6. Many partitions of a table were dropped.
- * 7. Delete tables may have tombstones to purge, or there are many of them.
+ * 7. Delete tables may have tombstones to purge, or there are many delete tables.
  * 8. The store is quiet, and compressing the upper runs frees much space.
  * 9. Large tables still have format 1, whose filter and index can only be loaded as a whole.
  *
- * While another merge runs, only tiers are picked.
+ * While another merge runs, only reason 2 applies.
  *
  * @see Dayan, Idreos, "Dostoevsky: Better Space-Time Trade-Offs for LSM-Tree Based Key-Value
- *   Stores", SIGMOD 2018.
+ * Stores", SIGMOD 2018.
  */
 export function pickCompaction(input: PickerInput): Compaction | undefined {
   const undamaged = input.runs.filter(({ damaged, tables }) => !damaged && tables.length > 0)
@@ -190,7 +183,7 @@ export function pickCompaction(input: PickerInput): Compaction | undefined {
   )
 }
 
-/** Counts values in value files too, since overwritten ones waste space there as well. */
+/** The sizes here include value files, since overwritten values waste space there as well. */
 function pickSpace(
   { options, needsSpace }: PickerInput,
   bottom: DataRun | undefined,
@@ -217,8 +210,8 @@ function pickTiers({ options }: PickerInput, upper: readonly DataRun[]): Compact
 }
 
 /**
- * A time series is merged completely each time half of it has expired, which makes most merges of
- * tiers useless. So they wait as long as reads search few runs.
+ * A time series gets a full merge whenever half of it has expired, which makes most tier merges
+ * useless. So tier merges are put off as long as a read has few runs to search.
  */
 function mayTiersWait(
   { deletes }: PickerInput,
@@ -268,7 +261,7 @@ function pickExpired(
     if (due.length === 0) continue
     const full = upper.length === 0 && due.length === tables.length
     const reason = `half the cells have expired in ${due.length} of ${tables.length} tables`
-    // The merge of all runs has waited for this moment: see `weightOf`.
+    // For a time series, `weightOf` has put off the full merge until half of it has expired.
     const hasWaited = totalBytes(upper) > plainBytesOf(bottom) * options.spaceShare
     if (run === bottom.run && hasWaited && isSeries(bottom)) return fullMerge(bottom, upper, reason)
     return {
@@ -282,10 +275,7 @@ function pickExpired(
   return undefined
 }
 
-/**
- * Estimates bytes by the number of partitions, which are of similar size because hashes spread the
- * keys.
- */
+/** Estimates dropped bytes from the number of partitions, which hashing makes similar in size. */
 function pickDropped(input: PickerInput, undamaged: readonly DataRun[]): Compaction | undefined {
   for (const { run, tables } of undamaged) {
     const due = dueByDrops(input, tables)
@@ -307,12 +297,12 @@ function dueByDrops<Table extends PickedTable>(
   )
   const bytes = sumOf(due, (table) => storedBytes(table.info) * shareOf(table))
   if (needsSpace === true || bytes >= options.spaceBytesMin) return due
-  // A table whose partitions were all dropped is removed without writing anything. A purged
-  // keyspace is removed however small it is.
+  // A table whose partitions were all dropped is removed without writing anything. So the tables of
+  // a purged keyspace are removed however small they are.
   return due.filter((table) => shareOf(table) >= PURGED_SHARE)
 }
 
-/** Expects the upper runs to shrink as the bottom run has. A time series will expire instead. */
+/** Assumes that the upper runs compress like the bottom run. Skips a time series: it expires. */
 function pickQuiet(
   { isQuiet }: PickerInput,
   bottom: DataRun | undefined,
@@ -345,9 +335,8 @@ function pickPurge(input: PickerInput, noData: boolean): Compaction | undefined 
 }
 
 /**
- * Merges applied tables only with applied ones, and unapplied only with unapplied ones. An output
- * with one unapplied input would count as unapplied, and cause a full merge for tombstones that
- * were applied.
+ * Never merges applied tables with unapplied tables. The output would count as unapplied, and cause
+ * a full merge for tombstones that were already applied.
  */
 function pickDeleteTier(
   deletes: readonly DeleteTable[],
@@ -361,7 +350,7 @@ function pickDeleteTier(
     DeleteTable[][],
   ]
   const bytesOfPart = (part: DeleteTable[]) => sumOf(part, ({ info }) => info.bytes)
-  // A read may have to search the parts of both kinds.
+  // A read may have to search applied and unapplied tables, so both share one limit.
   const partsMax = Math.max(tierRuns, UPPER_RUNS_MAX - fewer.length)
   return (
     pickTier(more, tierRuns, partsMax, bytesOfPart) ??
@@ -404,7 +393,7 @@ function totalBytes(runs: readonly DataRun[]): number {
   return sumOf(runs, plainBytesOf)
 }
 
-/** The plain bytes of a run's tables, and its values in value files. */
+/** The uncompressed size of a run's tables, plus the size of its values in value files. */
 function storedBytesOf(run: DataRun): number {
   return plainBytesOf(run) + valueBytesOf(run)
 }

@@ -1,13 +1,14 @@
 /**
  * Keeps the manifest of a store with many large values small. Pure.
  *
- * A segment of the log has values of all partitions, so after a full merge every table refers to
- * every segment. The manifest lists each such pair, and is written again for each flush. With 1 TB
- * in tables and 1 TB in segments that would be 16 million pairs.
+ * Large values stay in the log segments to which they were written. A segment has values of all
+ * partitions, so after a full merge every table refers to every segment. The manifest lists each
+ * pair of table and file, and is written again for each flush. With 1 TB in tables and 1 TB in
+ * segments that would be 16 million pairs.
  *
- * In a large store, merges *gather* the values of many small files into a few large ones, in the
- * order of their keys. A table then refers to one or two files of each such batch. This writes each
- * large value once more.
+ * So in a large store, a merge *gathers* the values of a batch of small files into a few large
+ * files, in key order. A table then refers to only one or two files per batch. The cost is that
+ * each large value is written once more.
  */
 import type { ManifestState } from '../manifest/format'
 import { storedBytes, type TableInfo, TableKind } from '../table/table-info'
@@ -19,13 +20,13 @@ export const PAIRS_MAX = 65_536
 /** A gathered file has the size of this many segments. Offsets in it have 32 bits. */
 const GATHERED_SEGMENTS = 16
 const GATHERED_BYTES_MAX = 1024 * 1024 * 1024
-/** A file is small below this share of that size. */
+/** A value file counts as small if it is below this share of a gathered file's size. */
 const SMALL_SHARE = 1 / 4
-/** Fewer small files wait for a larger merge, since each batch adds a pair to every table. */
+/** A merge gathers at least this many files or none, as each batch adds a pair to every table. */
 const BATCH_FILES_MIN = 64
 /**
- * Moving takes space before it frees any. So a merge gathers at most these shares of the data and
- * of the free space, which a second merge may need too.
+ * Gathering takes space before it frees any. So a merge gathers at most these shares of the data
+ * and of the free disk space. A second merge may need the rest of that space.
  */
 const DATA_SHARE = 0.1
 const HEADROOM_SHARE = 0.5
@@ -47,7 +48,8 @@ export function gatheredFileBytes({ tables, valueFiles }: Files, segmentBytes: n
 }
 
 /**
- * Picks the small files that a merge should empty, the oldest first. Only its inputs refer to them.
+ * Picks the small files that a merge should empty, oldest first. A file qualifies only if no table
+ * but the merge's inputs refers to it.
  * @param gatheredBytes The result of `gatheredFileBytes`.
  * @param headroomBytes Disk space that the merge may use before it frees any.
  */

@@ -1,8 +1,9 @@
 /**
- * The sizes by which the picker and the throttle compare runs. Pure.
+ * The sizes by which the compaction picker and the write throttle compare runs. Pure.
  *
- * The bottom run is usually compressed, and the others are not. So bytes on disk say neither which
- * run has the most data, nor how long a merge takes. Both follow from `plainBytes`.
+ * The bottom run is usually compressed, and the upper runs are not. So bytes on disk say neither
+ * which run has the most data, nor how long a merge takes. The uncompressed size (`plainBytes`)
+ * does.
  */
 import { stampMs } from '@cassiopeia/protocol'
 import { plainBytes, type TableInfo } from '../table/table-info'
@@ -17,14 +18,15 @@ export interface SizedRun {
 }
 
 /**
- * A byte that compression has saved adds this much to the bottom run's weight. A compressing merge
- * takes several times as long as a plain one, so half of the saved space is spent on merging less
- * often. JSON is then merged when the upper runs have 60 % of the bottom run's data.
+ * Each byte saved by compression adds this much to the bottom run's weight (see `weightOf`). A
+ * merge that compresses takes several times as long, so half of the saved space is spent on merging
+ * less often. For JSON, the full merge then comes when the upper runs reach 60 % of the bottom run.
  */
 const SAVED_WEIGHT = 2
 /**
- * The weight of a byte of a time series. Half of a series has expired when the upper runs have half
- * of its size. With this weight the merge that frees this half comes first, and does both jobs.
+ * Multiplies the weight of a bottom run that is a time series. Half of the series has expired when
+ * the upper runs reach half its size. This factor delays the full merge until then, so that one
+ * merge both removes the expired half and absorbs the upper runs.
  */
 const SERIES_WEIGHT = 2.5
 
@@ -36,7 +38,7 @@ export function diskBytesOf({ tables }: SizedRun): number {
   return tables.reduce((sum, { info }) => sum + info.bytes, 0)
 }
 
-/** The run with the most data; of several equally large ones the first. */
+/** The run with the most data; the first such run if there is a tie. */
 export function bottomOf<Run extends SizedRun>(runs: readonly Run[]): Run | undefined {
   let bottom: Run | undefined
   let most = Number.NEGATIVE_INFINITY
@@ -50,21 +52,21 @@ export function bottomOf<Run extends SizedRun>(runs: readonly Run[]): Run | unde
 }
 
 /**
- * The size of the bottom run against which the upper runs are measured. It is `plainBytesOf`, or
- * more where a later merge is the better one.
+ * The size that the picker assumes for the bottom run when it decides on a full merge. It is the
+ * uncompressed size, raised for compressed data and time series so that they are merged later.
  */
 export function weightOf(bottom: SizedRun, upper: readonly SizedRun[]): number {
   const plain = plainBytesOf(bottom)
-  // If all runs are compressed, the bottom one saves no more than the others.
+  // If the upper runs are compressed too, the bottom run gets no extra weight for its savings.
   const isUpperCompressed = upper.some((run) => diskBytesOf(run) < plainBytesOf(run))
   const saved = isUpperCompressed ? 0 : plain - diskBytesOf(bottom)
   return Math.max(plain + saved * SAVED_WEIGHT, isSeries(bottom) ? plain * SERIES_WEIGHT : 0)
 }
 
 /**
- * Whether most of a run is a time series: data that is removed by expiring, at about the rate at
- * which it came. Its cells were written over a longer time than half of them have left to live.
- * That is not so for a few keys with a long life that are overwritten all the time.
+ * Whether most of a run is a time series: data that expires at about the rate at which it arrives.
+ * A table qualifies if its writes span at least the time from its last write until half its cells
+ * expire. That excludes a few keys with a long time to live that are overwritten all the time.
  */
 export function isSeries(run: SizedRun): boolean {
   const tables = run.tables.filter(({ info: { halfExpiredMs, minStamp, maxStamp } }) => {

@@ -6,9 +6,9 @@ import { comparePositions, type Position } from '../table/position'
 const SIMILAR_FACTOR = 3
 
 /**
- * Picks the runs to merge with each other: the smallest `tierRuns` or more that are of similar
- * size. If there are none and more than `runsMax` runs exist, the smallest of all. Otherwise
- * undefined.
+ * Picks the runs to merge with each other: the smallest group of `tierRuns` or more runs of similar
+ * size. If there is no such group but more than `runsMax` runs exist, picks the smallest runs.
+ * Otherwise returns undefined.
  */
 export function pickTier<Run>(
   runs: readonly Run[],

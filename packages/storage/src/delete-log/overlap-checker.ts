@@ -19,19 +19,17 @@ interface LoadedTable extends Omit<TableRef, 'hidden'> {
 }
 
 /**
- * Decides whether a data table may still hold a cell that a tombstone covers: one with the same key
- * and the same or an older stamp. The tombstones must come in the order of their keys. A table's
- * filter is loaded when the tombstones reach its first key, and dropped after its last key. So
- * there are only as many filters in memory as there are runs, and in format 2 one section of each.
+ * Decides whether a data table may still hold a cell that a tombstone covers: a cell with the same
+ * key and the same or an older stamp. The tombstones must come in key order. A table's filter is
+ * loaded when the tombstones reach the table's first key, and dropped after its last key. So memory
+ * holds only one filter per run, and for tables of format 2 only one section of that filter.
  */
 export class OverlapChecker {
-  /**
-   * Tables that may hold such cells, by their first keys. Those from `next` on are not loaded yet.
-   */
+  /** The tables to check, sorted by first key. Those from index `next` on are not loaded yet. */
   private readonly coming: readonly TableRef[]
   private next = 0
   private loaded: LoadedTable[] = []
-  /** The lowest position from which on another filter or section is needed. */
+  /** The position at which the next filter, or section of a filter, must be loaded. */
   private until: Position | undefined
 
   /**
@@ -82,7 +80,7 @@ export class OverlapChecker {
       .sort(comparePositions)[0]
   }
 
-  /** @param tombstone Lies at `at`. Its key must not be below that of the previous call. */
+  /** The tombstone starts at `at`. Its key must not be below the key of the previous call. */
   mayCover(tombstone: Buffer, at: number, partition: number): boolean {
     const keyAt = at + CELL_HEADER_BYTES
     const hash = keyHash(tombstone, keyAt, keyAt + cellKeyLength(tombstone, at))

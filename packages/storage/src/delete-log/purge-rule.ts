@@ -2,9 +2,9 @@ import { bufferOf, CELL_STAMP_AT, compareStamps, STAMP_BYTES } from '@cassiopeia
 import type { PurgeConditions } from '../jobs/job'
 
 /**
- * The part of the purge rule that needs no table: every replica is proven to hold the tombstone,
- * and memory holds no cell that is as old. Compares only stamps, and counts equal ones as old.
- * Pure. `tombstone-proof.ts` has the reason, `purger.ts` the steps.
+ * The conditions for purging a tombstone that need no table: every replica is proven to hold it,
+ * and all cells in the memtables are newer. Compares only stamps; an equal stamp is not newer.
+ * Pure. See `tombstone-proof.ts` for the reason, and `purger.ts` for the other conditions.
  */
 export class PurgeRule {
   private readonly proofs: 'all' | 'none' | Buffer

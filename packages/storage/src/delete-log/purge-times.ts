@@ -1,10 +1,10 @@
-/** Takes 128 KiB. After a thousand purges, about one other key in a hundred seems purged too. */
+/** The slots take 128 KiB. After 1,000 purges, about 1 % of the other keys seem purged too. */
 export const PURGE_SLOTS = 16_384
 
 /**
- * For each key, an upper bound of the stamps of its purged tombstones, in milliseconds. It is a
- * count-min sketch with the maximum for the sum: a purge raises two slots, and the lower of a key's
- * slots is its bound. Other keys can make a bound too high, but never too low.
+ * For each key, an upper bound on the stamps of its purged tombstones, in milliseconds. This is a
+ * count-min sketch that keeps maxima instead of sums: a purge raises the key's two slots, and the
+ * lower slot is the key's bound. Other keys can make a bound too high, but never too low.
  */
 export class PurgeTimes {
   constructor(readonly slots: Float64Array = new Float64Array(PURGE_SLOTS)) {}

@@ -7,29 +7,29 @@ import { PurgeRule } from './purge-rule'
 import { PurgeTimes } from './purge-times'
 
 /**
- * Decides which dead cells a job leaves out for good, and counts them. A purge job asks it about
- * tombstones, and a merge about values that have expired. The cell must be the newest of its key in
- * the job's inputs, and cells must come in the order of their keys.
+ * Decides which dead cells a job purges (leaves out for good), and counts them. A purge job asks
+ * about tombstones, and a merge about expired values. Each cell must be the newest of its key in
+ * the job's inputs, and cells must come in key order.
  *
  * A dead cell is purged if:
  *
- * 1. `PurgeRule` finds that every replica has it, and that memory holds nothing as old;
+ * 1. `PurgeRule` finds that every replica has it, and that the memtables hold only newer cells;
  * 2. `OverlapChecker` finds that no data table outside the job's inputs may hold an older version;
  * 3. `PurgeGate` then lets the store install the job's outputs.
  *
- * Why a merge may do this: an expired cell counts as a tombstone with the same stamp. A merge could
+ * Why a merge may purge: an expired cell counts as a tombstone with the same stamp. A merge could
  * write that tombstone, and a purge job could remove it under the same three conditions. Doing both
  * in one step therefore reaches no state that the two jobs could not reach. In detail:
  *
- * - **No older version appears.** Those in the inputs are released by the same change of the
- *   manifest. Those in memory, the commit log and other tables keep the cell, by 1 and 2. Hints and
- *   repairs that bring one later are refused, because a proof must stay true. An older tombstone
- *   may remain, and hides nothing new.
- * - **Digests stay equal.** They leave out dead cells up to the proof, so it does not matter
+ * - **No older version reappears.** Older versions in the inputs go with the same manifest change.
+ *   An older version in memory, the commit log or another table prevents the purge, by 1 and 2.
+ *   Hints and repairs that bring an older version later are refused (see `tombstone-proof.ts`). An
+ *   older tombstone may remain, but hides nothing new.
+ * - **Digests stay equal.** They leave out dead cells up to the proven stamp, so it does not matter
  *   whether a replica has the value, its tombstone or neither.
- * - **Atomic operations** learn from `beforePurge`, in 3, that the key may have had a cell. Locked
- *   cells never expire.
- * - **Nothing expires early.** Merges go by `passedMs`, and not by the wall clock.
+ * - **Atomic operations** learn from `beforePurge`, in step 3, that the key may have had a cell.
+ *   Locked cells never expire.
+ * - **Nothing expires early.** Merges use `TombstoneProof.passedMs`, not the wall clock.
  */
 export class Purger {
   private readonly rule: PurgeRule
@@ -60,7 +60,7 @@ export class Purger {
     return overlaps.reach(cell, at, partition).then(() => this.purgesProven(cell, at, partition))
   }
 
-  /** The cells that were purged since the last call. */
+  /** Returns the totals of the cells purged since the last call, and resets them. */
   take(): Purged {
     const { count, maxStamp, times } = this
     if (times === undefined) return NOTHING_PURGED

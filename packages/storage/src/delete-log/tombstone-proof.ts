@@ -22,14 +22,14 @@ export interface TombstoneProof {
    * each attempt to purge. The returned bytes must not change afterwards.
    */
   proofs(): 'all' | 'none' | Uint8Array
-  /** Whether `proofs` would prove anything. It spares the store a copy of them for each decision. */
+  /** Whether `proofs` would prove any tombstone. Saves copying all proofs just to find out. */
   provesAny?(): boolean
   /**
    * A time that has certainly passed, in milliseconds since the Unix epoch. Merges treat values that
    * had expired by then as tombstones. Default: the wall clock.
    */
   passedMs?(): number
-  /** Called before tombstones or expired values are purged. They stay until it has resolved. */
+  /** Called before tombstones or expired values are purged. The purge waits for the promise. */
   beforePurge?(times: PurgeTimes): Promise<void>
 }
 

@@ -14,14 +14,14 @@ import {
 import { DIGEST_BYTES, DIGEST_LEAVES, EXPIRY_MARGIN_MS, type PartitionDigest } from './digest'
 
 /**
- * Hashes the cells of a partition. Pure. All replicas must compute the same numbers, so any change
- * here needs a new version of the calls by which they compare them.
+ * Hashes the cells of a partition into a digest (see `digest.ts`). Pure. All replicas must compute
+ * the same numbers, so any change here needs a new version of the calls that compare digests.
  *
  * The digest of a cell, and of a leaf, consists of two u32 lanes. The lanes are mixed separately
  * and added modulo 2^32. Random differences go undetected with a probability of 2^-64. The hash is
  * not cryptographic, so deliberate collisions are possible.
  */
-/** The mixer of the second lane. Bound here, because it is called for each word of each cell. */
+/** The mixer of the second lane. A local constant, since it runs for each word of each cell. */
 const mixB = mix32
 
 const HIGH_WORD = 0x1_0000_0000
@@ -30,7 +30,7 @@ const SEED_B = 0x85a308d3
 const LEAF_SHIFT = 24
 const NO_LEAVES = new Uint32Array(DIGEST_LEAVES * 2)
 
-/** The state of a cell, as it enters its digest. */
+/** One of these states is mixed into each cell's digest. */
 const LIVE = 0
 const DEAD = 1
 /**
@@ -50,8 +50,8 @@ export function digestLeafOf(hash: number): number {
 }
 
 /**
- * Whether a digest counts the cell as dead: a tombstone, or a cell that expires before `judgedMs`
- * plus the margin.
+ * Whether a digest counts the cell as dead: it is a tombstone, or it expires before `judgedMs` plus
+ * `EXPIRY_MARGIN_MS`.
  */
 export function isDeadIn(cell: Buffer, at: number, judgedMs: number): boolean {
   return isTombstone(cell, at) || isExpired(cell, at, judgedMs + EXPIRY_MARGIN_MS)
@@ -70,8 +70,8 @@ export function countsIn(
 }
 
 /**
- * The root of a partition's hash tree, 8 bytes; zeros when all leaves are.
- * @param leaves As in a digest.
+ * The root of a partition's hash tree, 8 bytes. The root is zero if all leaves are zero.
+ * @param leaves In the format of `PartitionDigest.leaves`.
  */
 export function rootOf(leaves: Uint8Array): Uint8Array {
   const view = new DataView(leaves.buffer, leaves.byteOffset, leaves.byteLength)
@@ -108,7 +108,7 @@ export class DigestBuilder {
     private readonly judgedMs: number = cutoffMs,
   ) {}
 
-  /** Begins a partition. @param provenMs As in the request. */
+  /** Begins a partition. Dead cells with stamps up to `provenMs` are left out. */
   begin(provenMs: number): void {
     if (this.cells > 0) this.sums.set(NO_LEAVES)
     this.provenMs = provenMs
@@ -118,7 +118,7 @@ export class DigestBuilder {
     this.expiryMs = Number.POSITIVE_INFINITY
   }
 
-  /** @param cell The newest of its key, at `cell[at]`. @param hash `keyHash` of that key. */
+  /** Adds the cell at `at`, which must be the newest of its key. `hash` is the key's `keyHash`. */
   add(cell: Buffer, at: number, hash: number): void {
     const { cutoffMs, judgedMs, sums } = this
     if (!countsIn(cell, at, cutoffMs, this.provenMs, judgedMs)) {

@@ -4,25 +4,25 @@ import type { DigestRequest } from './digest'
  * A page of a digest covers some partitions, or a part of one. It differs from a whole digest
  * (`digest.ts`) in four ways:
  *
- * - It can leave out all cells up to the proof. Tables that have no others are not read.
- * - It lists the keys whose newest cell is above the cutoff, as entries (`entries.ts`).
+ * - It can leave out all cells up to `provenMs`. Tables that have only such cells are not read.
+ * - It lists the keys whose newest cell is above `cutoffMs`, as entries (`entries.ts`).
  * - It includes the cells in memory, so nothing is flushed.
- * - It ends after a bounded amount of work. Leaves are sums, so the leaves of a partition are the
- *   sums of those of its pages, wherever these end.
+ * - It ends after a bounded amount of work. Leaves are sums, so adding up the leaves of the pages
+ *   gives the leaves of the partition, wherever the pages end.
  *
  * `page-builder` decides what happens to each cell, `jobs/digest-page-job` runs it on a thread.
  */
 export interface DigestPageRequest extends DigestRequest {
   readonly scope: DigestScope
-  /** In the first partition, only keys above this one. */
+  /** In the first partition, the page covers only keys above this key. */
   readonly afterKey?: Uint8Array | undefined
   /**
-   * One bit for each leaf of each partition. The page then lists the cells of these leaves,
-   * ignores all others, and hashes nothing.
+   * For each partition, one bit per leaf. If given, the page lists the cells of the leaves whose
+   * bits are set, ignores all other cells, and hashes nothing.
    */
   readonly listedLeaves?: readonly Uint8Array[] | undefined
   /**
-   * Whether the page covers the cells that can still be read, and names no partition as damaged.
+   * If true, the page covers the cells that can still be read, and reports no partition as damaged.
    * See `ScanRange`. Default false.
    */
   readonly skipsDamage?: boolean | undefined
@@ -32,13 +32,13 @@ export interface DigestPageRequest extends DigestRequest {
 }
 
 /**
- * The cells that a page covers. 'full': all but the dead ones up to the proof. 'partial': those
- * above the proof. 'later': only those above the cutoff.
+ * The cells that a page covers. 'full': all except dead cells with stamps up to `provenMs`.
+ * 'partial': cells with stamps above `provenMs`. 'later': only cells with stamps above `cutoffMs`.
  */
 export type DigestScope = 'full' | 'partial' | 'later'
 
 export interface DigestPage {
-  /** One for each of the first partitions of the request, and at least one. */
+  /** One part per partition, in request order. The page may end early, but has at least one. */
   readonly parts: readonly DigestPart[]
   /** Present if the last part covers its partition only up to this key, inclusive. */
   readonly until?: Uint8Array
@@ -57,15 +57,15 @@ export interface DigestPart {
 
 export const PAGE_LEAF_BYTES = 9
 
-/** The page ignores the cells of the request's partition number `index` up to this time. */
+/** The page ignores cells of `request.partitions[index]` with stamps up to the returned time. */
 export function floorMsOf(request: DigestPageRequest, index: number): number {
   if (request.scope === 'later') return request.cutoffMs
   const provenMs = request.provenMs[index]!
-  // A proof of 0 means none, and a client may use the stamp 0.
+  // A `provenMs` of 0 means that nothing is proven. A client may use the stamp 0, hence -1.
   return request.scope === 'partial' && provenMs > 0 ? provenMs : -1
 }
 
-/** Tables and memtables without a later stamp than this have nothing for the page. */
+/** The page can skip tables and memtables that have no stamp later than the returned time. */
 export function lowestFloorMsOf(request: DigestPageRequest): number {
   return request.partitions.reduce(
     (lowest, _, index) => Math.min(lowest, floorMsOf(request, index)),

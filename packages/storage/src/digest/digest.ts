@@ -1,19 +1,18 @@
 /**
  * Digests of partitions, by which two replicas find out where they differ. A digest is the lowest
- * level of a hash tree with 256 leaves. A hash of its key assigns each cell to a leaf, and a leaf
- * is the sum of its cells' digests, so that their order does not matter. `rootOf` combines the
- * leaves.
+ * level of a hash tree with 256 leaves. The hash of a cell's key assigns the cell to a leaf. A leaf
+ * is the sum of its cells' digests, so their order does not matter. `rootOf` combines the leaves.
  *
- * Two replicas may have purged tombstones or merged expired cells at different times and still
- * agree. So a digest covers the newest cell of each key, with these rules:
+ * Two replicas must agree even if they have purged tombstones or merged expired cells at different
+ * times. So a digest covers the newest cell of each key, with these rules:
  *
- * - Tombstones and expired cells (`isDeadIn`) count alike, by key and stamp.
- * - Dead cells with stamps up to what is proven are left out: one replica may have purged them.
+ * - Tombstones and expired cells are both *dead* (`isDeadIn`), and are hashed by key and stamp.
+ * - Dead cells with stamps up to `provenMs` are left out: one replica may have purged them.
  * - Cells with stamps above `cutoffMs` are left out: they may still be on their way to a replica.
  *
  * So two stores have equal digests if their newest cells up to the cutoff are the same, and neither
- * has a cell above it. This holds if neither has purged a tombstone above `provenMs`, and neither
- * one's wall clock is more than `EXPIRY_MARGIN_MS` past the cutoff when the digest is computed.
+ * has a cell above the cutoff. This holds if neither has purged a tombstone above `provenMs`, and
+ * neither wall clock is more than `EXPIRY_MARGIN_MS` past the cutoff when the digest is computed.
  *
  * `digest-builder` computes digests, `jobs/digest-job` does so on a thread, `engine/digester`
  * starts that job.
@@ -38,9 +37,9 @@ export interface DigestRequest {
   /** Cells with later stamps are left out; milliseconds. */
   readonly cutoffMs: number
   /**
-   * The time at which expiry is judged, plus the margin above. Default: the cutoff. Set it where
-   * stamps are ahead of the clocks: judged by the cutoff, cells would count as dead years before
-   * they expire.
+   * A cell counts as dead if it expires before this time plus `EXPIRY_MARGIN_MS`. Default:
+   * `cutoffMs`. Set it if stamps are far ahead of the clocks: the cutoff is then ahead too, and
+   * cells would count as dead years before they expire.
    */
   readonly judgedMs?: number | undefined
   /**
@@ -53,7 +52,7 @@ export interface DigestRequest {
 
 export interface PartitionDigest {
   readonly partition: number
-  /** `DIGEST_LEAVES` times `DIGEST_BYTES`; undefined when no cell counts, which means all zeros. */
+  /** `DIGEST_LEAVES` times `DIGEST_BYTES` bytes. Undefined means all zeros: no cell counts. */
   readonly leaves: Uint8Array | undefined
   /** How many cells the digest covers, and how many of these are dead. */
   readonly cells: number

@@ -17,7 +17,7 @@ import { countsIn, isDeadIn } from './digest-builder'
  *   0  u16  key length
  *   2  u8   1: dead, which means a tombstone or an expired value
  *   3  16 B stamp
- *  19  u32  CRC-32 of its vote (value, kind and expiry); 0 unless the client gave the stamp
+ *  19  u32  CRC-32 over value, kind and expiry; 0 unless the client gave the stamp
  *  23  key
  */
 const ENTRY_HEADER_BYTES = 23
@@ -27,9 +27,9 @@ const CHECKSUM_AT = STAMP_AT + STAMP_BYTES
 const DEAD = 1
 
 /**
- * Whether a cell counts in a comparison. A cell that is too new for the digest counts, because it
- * may supersede a cell of another replica. A dead cell that is proven does not count, because
- * another replica may have purged it.
+ * Whether a cell is listed when replicas compare their keys. A cell above the cutoff is listed,
+ * because it may supersede a cell of another replica. A dead cell with a stamp up to `provenMs` is
+ * not, because another replica may have purged it.
  */
 export function isListed(
   cell: Buffer,
@@ -42,7 +42,7 @@ export function isListed(
   return isNew || countsIn(cell, at, cutoffMs, provenMs, judgedMs)
 }
 
-/** @param judgedMs The time by which expiry is judged. */
+/** Encodes the cell at `at` as an entry. See `DigestRequest` for `judgedMs`. */
 export function entryOf(cell: Buffer, at: number, judgedMs: number): Buffer {
   const key = cellKey(cell, at)
   const dead = isDeadIn(cell, at, judgedMs)
@@ -56,7 +56,7 @@ export function entryOf(cell: Buffer, at: number, judgedMs: number): Buffer {
   return entry
 }
 
-/** Returns a checksum that differs wherever the digests of two cells with the same stamp do. */
+/** Tells apart two cells with the same stamp whenever their digests would differ. */
 function checksumOf(cell: Buffer, at: number): number {
   const vote = Buffer.allocUnsafe(VOTE_BYTES)
   writeVote(vote, 0, cell, at)
@@ -89,14 +89,14 @@ export function hasSameStamp(a: Buffer, b: Buffer): boolean {
 }
 
 /**
- * Orders two versions of a key like `reconcile`, as far as entries can.
+ * Orders two versions of a key as `reconcile` does, but from their entries alone.
  * @returns NaN if only their values can decide which is newer.
  */
 export function compareVersions(a: Buffer, b: Buffer): number {
   const byStamp = compareStamps(a, STAMP_AT, b, STAMP_AT)
   if (byStamp !== 0) return byStamp
-  // A client has used the stamp twice. Even a dead version may lose then: it may be a smaller value
-  // that has yet to expire.
+  // A client has used one stamp for two values, so the values decide. Even a dead version may lose
+  // then: it may be a smaller value that counts as dead but has not yet expired.
   if (a.readUInt32BE(CHECKSUM_AT) !== b.readUInt32BE(CHECKSUM_AT)) return Number.NaN
   if (a[FLAGS_AT] === b[FLAGS_AT]) return 0
   // One version has expired.

@@ -15,7 +15,8 @@ const NO_BYTES = new Uint8Array(0)
 export const NO_PART: DigestPart = Object.freeze({ leaves: NO_BYTES, entries: NO_BYTES })
 
 /**
- * Builds a page from the newest cells of the request's partitions, which it is given in order. Pure.
+ * Builds a page of a digest. The caller adds the newest cell of each key, in order. What happens to
+ * a cell depends on its stamp (see `floorMsOf` for the floor). Pure.
  *
  *   stamp:  ─────────── floor ─────────── cutoff ───────────▶
  *             ignored          hashed            listed
@@ -48,7 +49,7 @@ export class PageBuilder {
     this.hashes.begin(this.provenMs)
   }
 
-  /** @param cell The newest of its key, at `cell[at]`. */
+  /** Adds the cell at `at`, which must be the newest of its key. */
   add(cell: Buffer, at: number): void {
     const { cutoffMs, judgedMs = cutoffMs } = this.request
     this.cells += 1
@@ -65,7 +66,7 @@ export class PageBuilder {
   end(isDamaged: boolean): void {
     const partition = this.request.partitions[this.parts.length]!
     const leaves = withoutZeros(this.hashes.take(partition, isDamaged).leaves)
-    // A small Buffer is a view of a pool, and a thread's answer would copy all of that.
+    // A small Buffer is a view into Node's pool, and posting it would copy the whole pool.
     const entries = new Uint8Array(Buffer.concat(this.entries))
     this.entries = []
     this.bytes += leaves.length
@@ -87,12 +88,12 @@ export class PageBuilder {
   }
 }
 
-/** @param bits One for each leaf. */
+/** Whether the bit for `leaf` is set in `bits`. */
 export function hasLeaf(bits: Uint8Array, leaf: number): boolean {
   return (bits[leaf >>> 3]! & (1 << (leaf & 7))) !== 0
 }
 
-/** Encodes the leaves of a digest as those of a `DigestPart`. */
+/** Encodes a digest's leaves in the format of `DigestPart.leaves`, which omits zero leaves. */
 function withoutZeros(leaves: Uint8Array | undefined): Uint8Array {
   if (leaves === undefined) return NO_BYTES
   const words = new Uint32Array(leaves.buffer, leaves.byteOffset, DIGEST_LEAVES * 2)

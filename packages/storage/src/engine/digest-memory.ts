@@ -5,10 +5,10 @@ import { Visit } from '../store'
 import { isSeparable, REFERENCE_BYTES, valueBytesOf, writeReference } from '../values/reference'
 import type { ScanRange } from './scan/scan-span'
 
-/** A page ends where its copy of memory reaches this size: some 30,000 cells. */
+/** A page ends when the cells copied from the memtables reach this size: some 30,000 cells. */
 const MEMORY_BYTES_MAX = 2 * 1024 * 1024
 const FIRST_BYTES = 4 * 1024
-/** A digest never follows a reference. */
+/** A placeholder reference to a value. A digest never follows references. */
 const NOWHERE = Object.freeze({ file: 0, at: 0, bytes: 0, crc: 0 })
 
 /** See `Scanner.scanMemory`. */
@@ -19,16 +19,16 @@ export type ScanMemory = (
 ) => Promise<void>
 
 export interface GatheredMemory {
-  /** The request, without the partitions that `memory` does not reach. */
+  /** The original request, without the partitions that the copy in `memory` did not reach. */
   readonly request: DigestPageRequest
   readonly memory: PackedCells
-  /** See `DigestPageJob`. */
+  /** The last key that was copied, if the copy stopped at its size limit. */
   readonly lastKey: Uint8Array | undefined
 }
 
 /**
- * Copies the cells of the memtables that a page covers, for its thread. A digest needs a value only
- * if the client gave the stamp, so other values are replaced by references, as in a table.
+ * Copies the memtable cells that a digest page covers, to send them to the digest thread. A digest
+ * needs a value only if the client gave the stamp, so other values are replaced by references.
  */
 export async function gatherMemory(
   asked: DigestPageRequest,

@@ -10,7 +10,7 @@ import { gatherMemory, type ScanMemory } from './digest-memory'
 import type { TableSet } from './versions/table-set'
 import type { LiveTable } from './versions/version'
 
-/** After this time without work the thread is ended, which frees 10 MB and more. */
+/** After this time without work the thread is ended, which frees at least 10 MB. */
 const IDLE_MS = 60_000
 
 export interface DigesterParts {
@@ -32,7 +32,7 @@ type JobInputs = Pick<DigestJob, 'directory' | 'tables' | 'bytesPerSecondMax'>
 /** Computes digests and their pages, one call after the other, on a thread of its own. */
 export class Digester {
   private running: Promise<void> = Promise.resolve()
-  /** Calls that have not ended. */
+  /** Calls that are queued or running. */
   private calls = 0
   private worker: WorkerHandle | undefined
   private idle: Timer | undefined
@@ -43,7 +43,7 @@ export class Digester {
   constructor(private readonly parts: DigesterParts) {}
 
   /**
-   * The caller bounds how many calls wait.
+   * The queue of calls has no bound here: the caller must limit it.
    * @throws the job's errors; RangeError; code 'ECANCELED' when closed.
    */
   digest(request: DigestRequest): Promise<PartitionDigest[]> {
@@ -95,8 +95,8 @@ export class Digester {
   }
 
   /**
-   * Memory is read before the tables are chosen. Cells never move from tables to memory, so a flush
-   * in between shows a cell twice, and hides none.
+   * Reads the memtables before it chooses the tables. Cells never move from tables to memory, so a
+   * flush in between may show a cell twice, but cannot hide it.
    */
   private async digestPage(asked: DigestPageRequest): Promise<DigestPage> {
     const { settings, tables, settled, scanMemory } = this.parts
@@ -182,8 +182,8 @@ function checkRequest({ partitions, provenMs }: DigestRequest, count: number): v
 }
 
 /**
- * Computes a page of a digest from the cells that damage has left. It runs on the event loop, by
- * the same scan that later fetches these cells. The jobs of threads stop at damage.
+ * Computes a digest page from the cells that are still readable despite damage. Thread jobs stop at
+ * damage, so this runs on the event loop, with the same scan that later fetches these cells.
  */
 async function salvagedPage(
   request: DigestPageRequest,

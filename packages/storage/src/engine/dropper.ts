@@ -6,7 +6,7 @@ import type { TableSet } from './versions/table-set'
 export interface PartitionDropperParts {
   /** The store's number of partitions. */
   readonly partitions: number
-  /** The partitions of one keyspace. */
+  /** The number of partitions in one keyspace. */
   readonly blockSize: number
   readonly tables: TableSet
   readonly cells: CellCache
@@ -22,8 +22,8 @@ export interface PartitionDropperParts {
  *
  * 1. Flush their cells in memory, which also removes them from the log. Otherwise a replay would
  *    restore them.
- * 2. Write to the manifest that the partitions do not count in any table with a lower number than
- *    the next one. This includes the tables that running jobs are about to write.
+ * 2. Record in the manifest that the partitions are hidden in all tables whose numbers have been
+ *    handed out so far. This includes the tables that running jobs are about to write.
  */
 export class PartitionDropper {
   constructor(private readonly parts: PartitionDropperParts) {}
@@ -34,9 +34,9 @@ export class PartitionDropper {
     if (rising.some((each) => !Number.isInteger(each) || each < 0 || each >= count)) {
       throw new RangeError(`partitions must be from 0 to below ${count}`)
     }
-    // Flush twice: a memtable that was being rewritten at the call may have copied cells to the
-    // next one. Do not repeat it until memory has none of these cells, because clients may be
-    // writing all the time.
+    // Flush twice: `MemtableRewriter` may have been copying cells to the next memtable during the
+    // first flush. Do not loop until memory has none of these cells, because clients may be writing
+    // all the time.
     if (await flushPartitions(rising)) await flushPartitions(rising)
     const held = withWholeBlocks(await this.held(rising), rising, this.parts.blockSize)
     if (held.length === 0) return
@@ -44,7 +44,7 @@ export class PartitionDropper {
     onDropped()
   }
 
-  /** Returns the partitions that have cells, and perhaps some others. */
+  /** Returns the given partitions that have cells, or all of them if a block is damaged. */
   private async held(partitions: readonly number[]): Promise<readonly number[]> {
     const held: number[] = []
     try {
@@ -62,8 +62,9 @@ export class PartitionDropper {
 }
 
 /**
- * Adds the empty partitions of keyspaces that are dropped as a whole. Few partitions may have all
- * their cells, and the picker judges tables by the number of dropped ones.
+ * Adds to `held` the empty partitions of keyspaces that are dropped as a whole. The compaction
+ * picker judges a table by how many of its partitions were dropped, and would underestimate a
+ * keyspace whose cells lie in only a few partitions.
  */
 function withWholeBlocks(
   held: readonly number[],

@@ -10,7 +10,6 @@ import type { TableSet } from './versions/table-set'
 
 export type StorePorts = Pick<Ports, 'disk' | 'timers' | 'clock' | 'logger' | 'workers' | 'usage'>
 
-/** The parts of a `StoreEngine`. */
 export interface EngineParts {
   readonly settings: StoreSettings
   readonly ports: StorePorts

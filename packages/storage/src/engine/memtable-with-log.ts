@@ -8,27 +8,27 @@ import { LogLocations } from './write/log-locations'
 
 /**
  * A memtable, the arena with its cells, and the segments of the commit log that hold the same
- * cells. The newest one receives writes. Older ones wait until their cells are in tables, and are
- * then released together with their segments.
+ * cells. The store's newest memtable receives writes. Older memtables wait until their cells are in
+ * tables, and are then released together with their segments.
  */
 export class MemtableWithLog {
   readonly arena: Arena
   readonly memtable: Memtable
-  /** Sorted slots of its large partitions, which later scans and ranges reuse. */
+  /** Caches the key order of large partitions, for later scans and range reads. */
   readonly orders: PartitionOrders
-  /** The key ranges of its pages, which later scans reuse. */
+  /** Caches the key range of each page of the memtable, for later scans. */
   readonly bounds: PageBounds
-  /** The first log segment with its cells; undefined before the first batch. */
+  /** The first log segment with cells of this memtable; undefined before the first batch. */
   firstSegment: number | undefined
-  /** Locations of its large cells in the log. */
+  /** Where the memtable's large cells lie in the log. */
   readonly locations: LogLocations = new LogLocations()
-  /** Its batches that are not in the memtable yet. */
+  /** The number of batches that belong to this memtable but are not yet applied to it. */
   batches = 0
 
-  /** The number of scans that use it, plus 1 until its cells are in a table. */
+  /** Reference count: one for each scan, plus one until the cells are in a table. */
   private users = 1
 
-  /** @param bytes The size at which it is full; it may be exceeded. */
+  /** @param bytes The size at which the memtable counts as full; it may grow beyond that. */
   constructor(bytes: number, pool: ChunkPool) {
     this.arena = new Arena(bytes, pool)
     this.memtable = new Memtable(this.arena, pool)
@@ -40,7 +40,7 @@ export class MemtableWithLog {
     this.users += 1
   }
 
-  /** Ends one use. After the last one its memory is reused. */
+  /** Drops one reference. After the last reference, the memory returns to the pool. */
   release(): void {
     this.users -= 1
     invariant(this.users >= 0, 'a memtable is released once by each of its users')

@@ -3,10 +3,10 @@ import type { PartitionOf } from '../memtable/key-bytes'
 import type { StoreSettings } from '../options'
 
 /**
- * Computes the partitions of cells that come from the log, which stores none. The rule has changed
- * with feature level 3, and a cell must stay in the partition in which it was written. So the
- * earlier rule applies below that level, and the cells on which the rules differ must be in tables
- * before the level rises.
+ * Computes the partition of a cell that is read from the log, which does not store partitions. The
+ * rule that maps keys to partitions differs from feature level 3 on, and a cell must stay in the
+ * partition in which it was written. So the earlier rule applies below that level, and the cells on
+ * which the two rules differ must be flushed to tables before the level rises.
  */
 export class PartitionRule {
   private hasDiffered = false
@@ -24,7 +24,7 @@ export class PartitionRule {
     return earlier
   }
 
-  /** Whether the log may have a cell that a replay at this level would put elsewhere. */
+  /** Whether the log may have a cell that a replay at `level` would put in another partition. */
   needsFlushFor(level: number): boolean {
     return this.hasDiffered && isEarly(this.featureLevel()) && !isEarly(level)
   }

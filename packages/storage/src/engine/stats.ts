@@ -22,7 +22,6 @@ export interface StatsSources {
   readonly reads: number
 }
 
-/** Collects the statistics of a store from its parts. */
 export function statsOf(engine: StatsSources): StoreStats {
   const { committer, throttle, flusher, compactor, log, parts } = engine
   const { memtables, tables, cache, space, recovered } = parts

@@ -43,14 +43,15 @@ import { Throttle } from './write/throttle'
 import { WAITING_MAX } from './write/write-delay'
 
 /**
- * Implements `CellStore`, from these parts:
+ * The storage engine: an LSM tree that implements `CellStore`. Its parts:
  *
- * - `committer` writes cells to the log and to memory.
- * - `reader`, `ranges` and `scanner` find cells in memory and in tables.
- * - `flusher` writes memtables to tables, or has `rewriter` move their cells.
+ * - `committer` writes cells to the commit log and to the newest memtable.
+ * - `reader` looks up keys, `ranges` reads short ranges, and `scanner` runs long scans.
+ * - `flusher` writes full memtables to tables. If most of a memtable is overwritten, `rewriter`
+ *   copies its live cells to the next memtable instead.
  * - `compactor` merges tables, and purges tombstones.
- * - `digester` computes digests, `dropper` removes partitions.
- * - `pins` holds commits, and keeps the cells of that moment.
+ * - `digester` computes digests for repair, `dropper` removes partitions.
+ * - `pins` pauses commits for a backup, and keeps the cells of that moment readable.
  */
 export class StoreEngine implements CellStore {
   readonly committer: Committer
@@ -72,7 +73,7 @@ export class StoreEngine implements CellStore {
   readonly cells: CellCache
   readonly throttle: Throttle
   private readonly memory: MemoryBudget
-  /** Undefined until the first hold. */
+  /** Created by the first call of `hold`. */
   private pins: Pins | undefined
   private failure: CassioError | undefined
   private closing: Promise<void> | undefined
@@ -95,7 +96,7 @@ export class StoreEngine implements CellStore {
     const onSorted = () => this.memory.shareIfGrown()
     this.ranges = new RangeReader(parts, inlineReads, () => this.committer.writes, onSorted)
     const scanError = (error: unknown) => this.errorOf('the store cannot be scanned', error)
-    // Scans and rewrites must find the partitions in which the memtables have their cells.
+    // Scans and rewrites must map keys to partitions by the same rule as the memtables did.
     const byRule = { ...settings, partitionOf: parts.rule.partitionOf }
     this.scanner = new Scanner({ ...parts, settings: byRule }, this.checkOpen, scanError, onSorted)
     this.committer = new Committer({
@@ -111,8 +112,8 @@ export class StoreEngine implements CellStore {
       backlog: () => tables.backlog,
       onRotated: () => {
         const next = new MemtableWithLog(settings.memtableBytes, parts.pool)
-        // The next memtable will have about as many keys. An index that grows under load causes
-        // cache misses.
+        // The next memtable will have about as many keys, so size its index now. Growing the index
+        // under load causes CPU cache misses.
         next.memtable.reserve(memtables.at(-1)!.memtable.keys)
         memtables.push(next)
         this.memory.share()
@@ -340,7 +341,7 @@ export class StoreEngine implements CellStore {
     if (memtables.length > WAITING_MAX) await this.untilFlushed(memtables[0]!)
     const last = memtables.at(-1)!
     await this.committer.rotate()
-    // If the memtable was empty, it still receives cells.
+    // An empty memtable is not rotated out, so wait only for the older memtables.
     if (memtables.at(-1) === last) await this.untilFlushed(memtables.at(-2))
     else await this.untilFlushed(last)
   }
@@ -423,7 +424,7 @@ export class StoreEngine implements CellStore {
       const before = this.featureLevel
       if (this.parts.rule.needsFlushFor(level)) await this.flush()
       await this.parts.tables.raiseFeatureLevel(level)
-      // Tables of an earlier format may be worth rewriting now, also those that were tried.
+      // Tables of an earlier format may be worth rewriting now, so have the compactor check again.
       if (level > before) this.compactor.proofsMoved()
     })
   }
@@ -441,7 +442,7 @@ export class StoreEngine implements CellStore {
     return this.closing
   }
 
-  /** Makes every write fail from now on, and calls `onFatal`, once. */
+  /** Makes every write fail from now on. Calls `onFatal` for the first failure only. */
   readonly fail = (cause: unknown): void => {
     if (this.failure !== undefined) return
     const what = `the store has failed: ${messageOf(cause)}`
@@ -466,7 +467,7 @@ export class StoreEngine implements CellStore {
       await this.flusher.idle()
       this.checkOpen()
       if (this.failure !== undefined) throw this.failure
-      // The flush may have succeeded all the same, with space from the reserve.
+      // Even on a full disk the flush may have succeeded, with space from the reserve.
       if (!space.full || !memtables.includes(mem)) continue
       const message = 'memtables cannot be flushed: the disk is full'
       throw new CassioError('CASSIO_DISK_FULL', message)
@@ -474,8 +475,8 @@ export class StoreEngine implements CellStore {
   }
 
   /**
-   * Flushes memory if it has cells of these partitions that were written before the call.
-   * @returns false when it has none.
+   * Flushes the memtables if they have cells of these partitions from writes before the call.
+   * @returns false when they have none.
    */
   private readonly flushPartitions = async (partitions: readonly number[]): Promise<boolean> => {
     await this.committer.settled()
@@ -491,11 +492,7 @@ export class StoreEngine implements CellStore {
     if (this.closing !== undefined) throw closed()
   }
 
-  /**
-   * Runs an action for a caller.
-   * @throws a RangeError unchanged, because it reports a wrong argument; other errors as a
-   *   CassioError.
-   */
+  /** Runs a public operation. Errors become a `CassioError`, except a RangeError (bad argument). */
   private async perform<Result>(what: string, action: () => Promise<Result>): Promise<Result> {
     this.checkOpen()
     try {
@@ -505,7 +502,6 @@ export class StoreEngine implements CellStore {
     }
   }
 
-  /** The error to report when a call has failed. */
   private errorOf(what: string, error: unknown): CassioError {
     // Closing the store cancels running calls, so report that.
     return this.closing === undefined ? asStorageError(what, error) : closed()
@@ -517,14 +513,14 @@ export class StoreEngine implements CellStore {
       const { values } = this.parts.tables
       await this.log.dropBelow(logFirst, (segment) => values.isUsed(segmentFile(segment)))
     } catch (error) {
-      // The next opening removes them, because the manifest no longer needs them.
+      // The manifest no longer needs these segments, so the store removes them when it next opens.
       const { logger } = this.parts.ports
       logger.warn('log segments not removed', { below: logFirst, error: messageOf(error) })
     }
     this.compactor.wake()
   }
 
-  /** The first segment that the memtables from `index` on need. */
+  /** The first log segment that is needed by the memtables from `index` on. */
   private logFirstAfter(index: number): number {
     const later = this.parts.memtables.slice(index)
     const [first] = later.flatMap(({ firstSegment }) => firstSegment ?? [])

@@ -3,12 +3,12 @@ import type { ManifestState } from '../manifest/format'
 import type { StoreSettings } from '../options'
 import type { TableSettings } from '../table/table-info'
 
-/** Whether new tables get format 2. @param state Must be durable, as the current one is. */
+/** Whether new tables get format 2. `state` must be durable, as the current manifest state is. */
 export function writesFormat2(state: ManifestState): boolean {
   return featureLevelOf(state) >= FeatureLevel.tableFormat2
 }
 
-/** The settings that all jobs that begin now share for their tables. */
+/** The table settings that are common to all jobs that start now. */
 export function tableFormatOf(
   { blockBytes, filterBitsPerKey, beginnings }: StoreSettings,
   state: ManifestState,

@@ -26,7 +26,7 @@ export async function runDigestPageJob(
       builder.begin()
       await walk.visit(partition, afterKey, (cell, at) => {
         builder.add(cell, at)
-        // Memory has a cell of the key `bound`, so the walk meets that key.
+        // `job.memory` has a cell with the key `bound`, so the walk is sure to meet that key.
         if (!isOver() && (bound === undefined || compareKeyOf(cell, at, bound) < 0)) return true
         until = new Uint8Array(cellKey(cell, at))
         return false

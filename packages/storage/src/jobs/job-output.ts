@@ -56,15 +56,14 @@ export class JobOutput {
       this.writers.add(writer)
       return writer
     } catch (error) {
-      // Another file has this number, which should never happen. Do not remove it.
+      // Another file has this number, which should never happen. Do not remove that file.
       if (systemCode(error) === 'EEXIST') this.ours.delete(number)
       throw error
     }
   }
 
   /**
-   * Returns a file for values: the current one unless it is full, otherwise a new one of up to
-   * about `bytesMax` bytes.
+   * Returns the current value file, or a new file of up to about `bytesMax` bytes if it is full.
    */
   async beginValues(bytesMax: number): Promise<ValueWriter> {
     if (this.values !== undefined && !this.values.isFull) return this.values
@@ -76,7 +75,7 @@ export class JobOutput {
     try {
       this.values = await ValueWriter.create(this.disk, directory, number, bytesMax)
     } catch (error) {
-      // Do not remove it, as in `begin`.
+      // As in `begin`: another file has this number, so do not remove that file.
       if (systemCode(error) === 'EEXIST') this.ownValues.delete(number)
       throw error
     }
@@ -102,8 +101,8 @@ export class JobOutput {
    */
   async handOver(): Promise<readonly TableInfo[]> {
     const { finished, values } = this
-    // Recovery removes a value file to which no table refers. So it is handed over only once it has
-    // a value.
+    // Recovery removes a value file to which no table refers. So an empty value file is not handed
+    // over yet.
     const unused = values?.isEmpty ? values.number : undefined
     if (values !== undefined && unused === undefined) await this.syncValues(values)
     for (const number of this.ownValues) if (number !== unused) this.ownValues.delete(number)
@@ -150,7 +149,7 @@ export class JobOutput {
   }
 }
 
-/** Tombstones do not belong to the bottom run, and are read often. */
+/** Delete tables skip the bottom run's compression ('sampled'), because they are read often. */
 function settingsFor(kind: TableKind, settings: TableSettings): TableSettings {
   const isPlain = kind === TableKind.tombstones && settings.compression === 'sampled'
   return isPlain ? { ...settings, compression: 'none' } : settings

@@ -3,16 +3,16 @@ import type { MeteredDisk } from './metered-disk'
 
 /** Cells between two calls of `pause`: some milliseconds of work. */
 const CELLS_PER_TURN = 2_048
-/** Between two pauses a job works for less than this. */
+/** The longest plausible stretch of work between two pauses. */
 const WORK_MS_MAX = 100
 /** A waiting job checks at least this often whether it was cancelled. */
 const WAIT_MS_MAX = 100
 
 /**
  * Limits the time and the disk bandwidth that a job takes. Between pieces of work it lets other
- * events run, and ends the job if it was cancelled. The limits are bytes per second, read and
- * written, and a share of the time: on few processors, a job that works without rests slows down
- * every request.
+ * events run, and ends the job if it was cancelled. There are two limits: bytes read and written
+ * per second, and the share of the time spent working. The second matters on machines with few
+ * processors, where a job that never rests slows down every request.
  */
 export class JobPacer {
   private cells = 0
@@ -20,7 +20,7 @@ export class JobPacer {
   private workedBeforeMs = 0
   private resumedMs: number
   private owedRestMs = 0
-  /** The time at which the limit for bytes per second allows all bytes so far. */
+  /** The time until which the job must wait to stay within `bytesPerSecondMax`. */
   private paidUntilMs: number
 
   /**
@@ -55,7 +55,7 @@ export class JobPacer {
     const { clock, timers } = this.context
     const workedMs = clock.monotonicMs() - this.resumedMs
     this.workedBeforeMs += workedMs
-    // A longer time means that the process was stopped, not that it worked.
+    // A stretch longer than `WORK_MS_MAX` means that the process was stopped, not working.
     this.owedRestMs += Math.min(workedMs, WORK_MS_MAX) * (1 / this.workShare - 1)
     if (this.cells >= CELLS_PER_TURN) {
       this.cells = 0
@@ -91,8 +91,7 @@ export class JobPacer {
     const bytes = this.disk.bytesRead + this.disk.bytesWritten
     const costMs = ((bytes - this.bytesBefore) / this.bytesPerSecondMax) * 1_000
     this.bytesBefore = bytes
-    // Do not make up for a budget that was unused while the disk was slow: that would cause a
-    // burst.
+    // Budget that went unused while the disk was slow is not saved up: that would cause a burst.
     this.paidUntilMs = Math.max(this.paidUntilMs, clock.monotonicMs()) + costMs
     for (;;) {
       const waitMs = Math.min(this.paidUntilMs - clock.monotonicMs(), WAIT_MS_MAX)

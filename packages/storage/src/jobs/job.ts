@@ -20,33 +20,27 @@ interface WritingJob {
   /** Directory of the tables. */
   readonly directory: string
   readonly settings: TableSettings
-  /** Numbers from this one on are reserved for this job. */
+  /** File numbers from this one on are reserved for this job. */
   readonly firstNumber: number
   readonly createdMs: number
 }
 
 /**
- * Writes a memtable to tables: its values to a data table, its tombstones to a table of the delete
- * log. Writes no empty table. Resolves to a `JobResult`.
+ * Writes a memtable to tables: its values to a data table, its tombstones to a delete table. Writes
+ * no empty table. Resolves to a `JobResult`.
  */
 export interface FlushJob extends WritingJob {
   readonly type: 'flush'
-  /**
-   * The share of the time in which the job may work: above 0, up to 1. Ignored once `hurry[0]` is
-   * not 0.
-   */
+  /** The share of the time that the job may work: above 0, up to 1. Ignored when hurried. */
   readonly workShare: number
-  /** Shared memory, which the store may set while the job runs. */
+  /** Shared memory. The store sets `hurry[0]` to nonzero to make the running job stop pausing. */
   readonly hurry: Uint8Array
   readonly memtable: MemtableImage
   /** Absent if no cell of `memtable` has to be read from the log. */
   readonly values?: LoggedValues | undefined
 }
 
-/**
- * Large cells of a memtable. Its image has only their headers and keys; the cells are read from the
- * log.
- */
+/** Where the log has a memtable's large cells. `MemtableImage` has only their headers and keys. */
 export interface LoggedValues {
   readonly directories: ValueDirectories
   readonly locations: LogLocationsImage
@@ -64,22 +58,22 @@ export interface MemtableImage {
   readonly partitionHeads: Uint32Array
 }
 
-/** An input table. The job reads only its cells after the position `after`. */
+/** An input table. Its cells up to `after` were already merged elsewhere, and are not read. */
 export interface TableRef {
   readonly info: TableInfo
   readonly after: Position | undefined
-  /** Partitions whose cells the job ignores in this table, in rising order. */
+  /** Partitions that were dropped from this table, in rising order. The job ignores their cells. */
   readonly hidden?: Uint32Array | undefined
-  /** Cursors may leave out cells whose stamps have at most this many milliseconds. */
+  /** Cursors may leave out cells with stamps up to this time. */
   readonly aboveMs?: number | undefined
 }
 
 /**
- * Merges data tables into new ones, in the order of their keys. Drops a version if another input
- * has a newer one, or if a tombstone deletes it. These tombstones are in `covers`, tables of the
- * delete log that are only read. A cell that has expired at `nowMs` becomes a tombstone with the
- * same stamp in a new delete table, unless a cover or another input has something newer, or
- * `purging` allows it to be left out.
+ * Merges data tables into new tables, in key order. Drops a version if another input has a newer
+ * version, or if a tombstone deletes it. The tombstones come from `covers`: delete tables that the
+ * merge only reads. A cell that has expired at `nowMs` becomes a tombstone with the same stamp in a
+ * new delete table, unless a cover or another input has something newer, or `purging` allows it to
+ * be left out.
  *
  * Reports `MergeProgress` after each output table, so that the store can release the inputs piece
  * by piece. The result contains the last outputs.
@@ -95,7 +89,7 @@ export interface MergeJob extends WritingJob {
   readonly purging?: PurgeConditions | undefined
   /** Absent when large values stay where they are. */
   readonly values?: MovedValues | undefined
-  /** Limit for the bytes read and written in a second, added up; 0: no limit. */
+  /** The limit on the sum of bytes read and written per second; 0: no limit. */
   readonly bytesPerSecondMax: number
 }
 
@@ -106,14 +100,11 @@ export interface MovedValues {
   readonly bytesMin: number
   /** A value file of this size takes no more values. Small files can be removed sooner. */
   readonly fileBytes: number
-  /**
-   * Value files to empty, in rising order: the merge moves their values. A file can be removed if
-   * no other table needs it.
-   */
+  /** Value files to empty, in rising order. The merge moves its inputs' values out of them. */
   readonly from: readonly ValueFileId[]
 }
 
-/** Merges tables of the delete log into one or more, and purges tombstones. */
+/** Merges delete tables into one or more new delete tables, and purges tombstones. */
 export interface PurgeJob extends WritingJob, PurgeConditions {
   readonly type: 'purge'
   readonly inputs: readonly TableRef[]
@@ -122,23 +113,20 @@ export interface PurgeJob extends WritingJob, PurgeConditions {
 /**
  * A tombstone or an expired cell is purged when all of this holds:
  *
- * - the proof of its partition (`proofs`) reaches its stamp;
+ * - `proofs` says that all replicas have its partition's cells up to its stamp;
  * - its stamp is below `memtableMinStamp`;
  * - no table in `data` may hold an older cell of its key, according to the stamps and the filter.
  */
 export interface PurgeConditions {
   /** All data tables that are not inputs of the job. */
   readonly data: readonly TableRef[]
-  /** Like `TombstoneProof.proofs` returns it. */
+  /** The result of `TombstoneProof.proofs`. */
   readonly proofs: 'all' | 'none' | Uint8Array
   /** The oldest stamp in memory (16 bytes); undefined when memory holds no cell. */
   readonly memtableMinStamp: Uint8Array | undefined
 }
 
-/**
- * Reads whole tables and all values to which they refer, and checks every byte. Resolves to
- * `VerifyResult`.
- */
+/** Checks every byte of the tables and of the values they refer to. Resolves to `VerifyResult`. */
 export interface VerifyJob {
   readonly type: 'verify'
   readonly directory: string
@@ -161,9 +149,9 @@ export interface DigestJob extends DigestRequest {
 /** The tombstones and expired cells that a job has left out since its last report. */
 export interface Purged {
   readonly purged: number
-  /** Only if there are any: their largest stamp (16 bytes). */
+  /** The largest stamp of the purged cells (16 bytes); undefined if none was purged. */
   readonly purgedMaxStamp: Uint8Array | undefined
-  /** Only if there are any: the slots of their `PurgeTimes`. */
+  /** The slots of the purged cells' `PurgeTimes`; undefined if none was purged. */
   readonly purgeTimes?: Float64Array | undefined
 }
 
@@ -180,7 +168,7 @@ export interface DigestPageJob extends DigestPageRequest {
 
 export interface MergeProgress extends Purged {
   readonly tables: readonly TableInfo[]
-  /** Value files to which these tables refer and that are new or have grown. */
+  /** New or grown value files to which these tables refer. */
   readonly valueFiles: readonly ValueFileInfo[]
   /**
    * Cells of the inputs up to this position no longer count. Undefined in the last report: the
@@ -195,7 +183,7 @@ export interface JobResult extends Purged {
   readonly valueFiles: readonly ValueFileInfo[]
   readonly bytesRead: number
   readonly bytesWritten: number
-  /** Milliseconds, without the job's rests. */
+  /** The time that the job has worked, not counting its pauses. */
   readonly workedMs: number
 }
 

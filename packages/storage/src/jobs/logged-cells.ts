@@ -8,13 +8,13 @@ import { segmentFile } from '../values/value-file-id'
 import { ValueSource } from '../values/value-source'
 import type { LoggedValues } from './job'
 
-/** A segment stays when the newest versions of large values make up at least this share of it. */
+/** A log segment is kept as a value file if live large values make up at least this share of it. */
 const KEPT_SHARE = 0.5
 
 /**
- * The large cells of a memtable that is being flushed. A segment that consists largely of their
- * newest versions stays, and tables refer to it. Cells of other segments are read and copied to
- * tables.
+ * Decides what happens to the large cells of a memtable that is being flushed. A log segment that
+ * consists mostly of live large cells is kept, and tables refer to the values in it. Large cells in
+ * the other segments are read from the log and copied to tables.
  */
 export class LoggedCells {
   /** The segments that stay. */
@@ -43,10 +43,7 @@ export class LoggedCells {
     for (const { number } of stay) this.kept.add(segmentFile(number))
   }
 
-  /**
-   * @returns the location of a large cell, of which the image holds only header and key; undefined
-   *   when the image holds it whole.
-   */
+  /** The log location of a large cell; undefined if the memtable image has the whole cell. */
   find(cell: Buffer, at: number, chunk: number): CellLocation | undefined {
     const { locations } = this.values
     const index = findLocation(locations, chunk, at)

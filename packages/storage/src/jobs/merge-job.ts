@@ -28,24 +28,24 @@ import { MeteredDisk } from './metered-disk'
 import { openCursors } from './open-cursors'
 
 /**
- * A table is also full with this many bytes of cells, however well they compress. Its writer keeps
- * several bytes for each cell in memory.
+ * A table is also full at this many uncompressed bytes of cells, because its writer keeps several
+ * bytes for each cell in memory.
  */
 const TABLE_CELL_BYTES_MAX = 1024 * 1024 * 1024
 
 /**
- * Merges data tables:
+ * Merges data tables. The *covers* are delete tables whose tombstones the merge applies.
  *
  * 1. `MergeIterator` yields the newest version of each key of the inputs and the covers, in order.
- * 2. If it comes from a cover, it is a tombstone, and the key is dropped: all its values are older.
+ * 2. If that version comes from a cover, it is a tombstone, and the key's values are dropped.
  * 3. An expired cell is left out if `Purger` allows it, and otherwise goes to a delete table as a
  *    tombstone. Every other cell goes to a data table.
- * 4. When a data table is full, both are made durable and reported. The store then releases the
- *    inputs up to that position, so a merge needs little extra space and can be interrupted at any
- *    time.
+ * 4. When a data table is full, it and the delete table are made durable and reported. The store
+ *    then releases the inputs up to that position, so a merge needs little extra space and can be
+ *    interrupted at any time.
  *
  * @throws the disk's own errors; codes 'ESYNC', 'ECANCELED'; CASSIO_CORRUPT with the field `table`,
- *   which may be an input or a cover: the store leaves it out of the next merge.
+ * which may be an input or a cover: the store leaves that table out of the next merge.
  */
 export async function runMergeJob(job: MergeJob, context: WorkerContext): Promise<JobResult> {
   const disk = new MeteredDisk(context.disk)
@@ -90,15 +90,12 @@ interface MergeParts {
   readonly purger: Purger | undefined
 }
 
-/** A running merge. It does not wait for every cell, only when a buffer must be written or read. */
+/** A running merge. It awaits only when a buffer must be written or read, not for every cell. */
 class DataMerge {
   private data: TableWriter | undefined
   private dataCellBytes = 0
   private tombstones: TableWriter | undefined
-  /**
-   * Set when the data table is full: the position of its last cell. The next cell starts another
-   * table.
-   */
+  /** Set when the data table is full: the position of its last cell. */
   private fullAt: Position | undefined
 
   private readonly job: MergeJob
@@ -123,7 +120,7 @@ class DataMerge {
       if (merge.winnerIndex < coverCount) {
         if (merge.partition > lastPartition) break
       } else if (isDead(buffer, at, nowMs)) {
-        // A purge must be reported together with the release of its cell.
+        // Report the full table first: a purge belongs in the report that releases its input cell.
         if (this.fullAt !== undefined) await this.report(this.fullAt)
         const purges = purger?.purges(buffer, at, merge.partition) ?? false
         if (!(typeof purges === 'boolean' ? purges : await purges)) {
@@ -181,9 +178,8 @@ class DataMerge {
   }
 
   /**
-   * Reports finished tables, so that the store can release the inputs up to a position. Expired
-   * cells up to there go with them, so their tombstones, or their purge, must be reported at the
-   * same time.
+   * Reports finished tables, so that the store can release the inputs up to `upTo`. That also
+   * removes the inputs' expired cells, so their tombstones or purges must be in the same report.
    */
   private async report(upTo: Position): Promise<void> {
     await this.finish()
@@ -210,7 +206,7 @@ class DataMerge {
   }
 }
 
-/** The span of the inputs' partitions: the position just before the first one, and the last one. */
+/** The position just before the inputs' first partition, and the inputs' last partition. */
 function spanOf(inputs: readonly TableRef[]): {
   from: Position | undefined
   lastPartition: number

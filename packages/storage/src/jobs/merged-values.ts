@@ -22,8 +22,8 @@ const NOTHING_MOVED: MovedValues = Object.freeze({
 
 /**
  * Decides where the large values of a merge go. Most stay where they are. Values from files that
- * are being emptied, and large values in tables, are written to a value file in the order of their
- * keys. If values should lie in tables, they are copied there instead.
+ * are being emptied, and large values in tables, are written to a value file in key order. A moved
+ * value below `bytesMin`, or any if value files are switched off, goes into the table instead.
  */
 export class MergedValues {
   private writer: ValueWriter | undefined
@@ -57,10 +57,7 @@ export class MergedValues {
     if (this.writer.wantsDrain) await this.writer.drain()
   }
 
-  /**
-   * @returns what the table should hold for the cell: a reference or the whole cell. Valid until
-   *   the next call.
-   */
+  /** Returns what the table stores: a reference or the whole cell. Valid until the next call. */
   rewrite(cell: Buffer, at: number): Buffer {
     if (!isReference(cell, at)) return this.refer(cell, at, cell, at)
     const location = locationOf(cell, at)

@@ -6,8 +6,8 @@ import { READ_AHEAD_BYTES_MAX, ReadAhead, type ReadAheadGrowth } from '../table/
 import type { TableRef } from './job'
 
 /**
- * Opens as few cursors as possible over all tables: those that do not overlap share one. A table is
- * opened only when the cursor reaches it, so damage is reported there and not earlier.
+ * Opens as few cursors as possible over all tables: tables that do not overlap share a cursor. A
+ * table is opened only when the cursor reaches it, so its damage is not reported earlier.
  */
 export function openCursors(
   disk: Disk,

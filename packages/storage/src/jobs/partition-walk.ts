@@ -21,11 +21,11 @@ const PASS_BYTES_MAX = 16 * 1024
 const NO_KEY = Buffer.alloc(0)
 
 /**
- * Walks once over partitions, in rising order. A partition without cells costs nothing, because the
- * merge is already at the next cell after it.
+ * Walks once over the cells of some partitions, in rising order. A partition without cells costs
+ * nothing, because the merge is already at the next cell after it.
  */
 export class PartitionWalk {
-  /** The monotonic time after the walk last had to wait. */
+  /** The monotonic time at which the walk last resumed after a pause. */
   resumedMs: number
   private hasBegun = false
   private readonly cursors: readonly StopAtDamageCursor[]
@@ -71,7 +71,7 @@ export class PartitionWalk {
     return this.reach.hides(partition)
   }
 
-  /** Waits as long as the job's pace demands. @returns the damage that the walk has met. */
+  /** Takes the last pause that the pacer requires. @returns the damage that the walk has met. */
   async finish(): Promise<readonly TableDamage[]> {
     await this.pacer.pause()
     return this.reach.damages
@@ -82,10 +82,7 @@ export class PartitionWalk {
     await this.merge.close().catch(() => {})
   }
 
-  /**
-   * Moves to the partition's first cell above the key, or to the next cell after the partition if
-   * there is none.
-   */
+  /** Moves to the first cell after (`partition`, `afterKey`), which may be in a later partition. */
   private async goTo(partition: number, afterKey: Buffer | undefined): Promise<void> {
     const { merge } = this
     let passedBytes = 0
@@ -200,7 +197,7 @@ export class StopAtDamageCursor implements CellCursor {
 }
 
 interface Reach extends PartitionRange {
-  /** Partitions whose cells do not count in this table anyway. */
+  /** Partitions that were dropped from this table, so damage to their cells does not matter. */
   readonly hidden: PartitionSet | undefined
 }
 

@@ -1,8 +1,8 @@
 /**
- * The entry point of the store's threads. `runStoreJob` runs a job, which has its own file.
- * `JobOutput` keeps track of the tables that a job writes, `JobPacer` limits its speed,
- * `MeteredDisk` counts its bytes. `StopAtDamageCursor` lets a job continue after damage, and
- * `DamagedRanges` says which partitions that affects.
+ * The entry point of the store's threads. `runStoreJob` dispatches a job to the file that
+ * implements it. The jobs share these helpers: `JobOutput` tracks the tables that a job writes,
+ * `JobPacer` limits its speed, and `MeteredDisk` counts its bytes. `StopAtDamageCursor` lets a job
+ * continue after damage, and `DamagedRanges` says which partitions the damage affects.
  */
 import type { WorkerContext, WorkerMain } from '@cassiopeia/env'
 import { runPurgeJob } from '../delete-log/purge-job'
@@ -14,7 +14,6 @@ import type { StoreJob, TableRef } from './job'
 import { runMergeJob } from './merge-job'
 import { runVerifyJob } from './verify-job'
 
-/** Runs a `StoreJob`. Throws the errors of that kind of job. */
 export const runStoreJob: WorkerMain = (job: unknown, context: WorkerContext): Promise<unknown> => {
   const given = job as StoreJob
   switch (given.type) {

@@ -13,12 +13,9 @@ import type { MonotonicStamps } from './monotonic-stamps'
 import { UTF8_BYTES_PER_UNIT, writeBytes, writeText } from './write-bytes'
 
 const SCRATCH_BYTES_MIN = 4 * 1024
-/** A larger buffer is released after use. */
+/** A buffer larger than this is released after use. */
 const SCRATCH_KEPT_BYTES_MAX = 1024 * 1024
-/**
- * A string up to this length reserves the most bytes that it may need. A longer one is measured
- * first.
- */
+/** Strings up to this length reserve their worst-case size. Longer strings are measured first. */
 const ROUGH_TEXT_MAX = 64 * 1024
 
 const KEY_LENGTH_AT = 4
@@ -27,9 +24,9 @@ const EXPIRY_AT = 24
 
 /**
  * Encodes cells one after the other in a reused buffer, so that a write allocates nothing.
- * `buffer[0..end)` holds the cells since `restart`, and only whole ones, even after an error.
+ * `buffer[0..end)` holds the cells since `restart`, and never a partial cell, even after an error.
  *
- * The result is the same as that of `writeCell`, but key and value are encoded in place.
+ * The bytes are the same as `writeCell` produces, but key and value are encoded in place.
  * @see docs/internals/formats/cell.md
  */
 export class CellEncoder {

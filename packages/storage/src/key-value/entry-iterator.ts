@@ -13,10 +13,10 @@ const PAGE_ENTRIES_MAX = 4_096
 const PAGE_BYTES_MIN = 4 * 1024
 const PAGE_BYTES_MAX = 512 * 1024
 const PAGE_GROWTH = 4
-/** Other work gets a turn after this many short ranges and skipped tombstones: about 2 ms. */
+/** The iterator yields after this many range reads and skipped tombstones: about 2 ms. */
 const TURN_WORK = 4_096
 
-/** Makes the items of an iteration, and says which parts of each entry it needs for that. */
+/** How an iteration turns entries into items, and which parts of each entry that needs. */
 export interface EntryShape<Item> {
   readonly parts: EntryParts
   readonly itemOf: (page: EntryPage, index: number) => Item
@@ -50,22 +50,23 @@ export const VALUES: EntryShape<Buffer> = Object.freeze({
 const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value: undefined })
 
 /**
- * Iterates over the entries of a span in the order (partition, key), or in reverse.
+ * Iterates over the entries of a range in the order (partition, key), or in reverse.
  *
  * 1. A read copies one page of entries.
  * 2. `next` returns them one by one. From the second page on, the next page is loaded meanwhile.
  * 3. The next read continues after the last key of the page.
  *
- * The first page comes from short ranges, which begin quickly. Later pages come from scans, which
- * read ahead and leave the cache alone; but scans only run forwards.
+ * The first page comes from `readRange`, which starts quickly. Later pages come from `scan`, which
+ * reads ahead and bypasses the cache. Scans only run forwards, so in reverse all pages come from
+ * `readRange`.
  *
  * Between reads the iterator holds nothing in the store. If an entry is written meanwhile, either
  * its old or its new version is returned.
  *
- * The caller owns the returned Buffers, but those of one page share up to 512 KiB of memory: copy
- * what is kept for long.
+ * The caller owns the returned Buffers, but the Buffers of one page share up to 512 KiB of memory:
+ * copy any that you keep for long.
  *
- * Not an async generator, which would need several promises for each entry.
+ * This is not an async generator, which would need several promises for each entry.
  */
 export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private page: EntryPage
@@ -75,23 +76,19 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private index = 0
   private pageEntries = PAGE_ENTRIES_MIN
   private pageBytes = PAGE_BYTES_MIN
-  /** The next read continues in this partition, after this key if it has read any there. */
+  /** The next read continues in `partition`, after `afterKey` if that is defined. */
   private partition: number
   private afterKey: Buffer | undefined
   private work = 0
   /** How many more entries may be returned, besides those of the page. */
   private left: number
   private isDone: boolean
-  /**
-   * Resolves when the spare page is loaded; `turning`, when the iterator has switched to that page.
-   */
+  /** `ahead` resolves when `spare` is loaded, `turning` when it has become the current page. */
   private ahead: Promise<void> | undefined
   private turning: Promise<void> | undefined
   private pages = 0
   private isLeft = false
-  /**
-   * Why the last scan has stopped: the partition has no more keys in the span, or the page is full.
-   */
+  /** Why the last scan stopped: it passed the upper bound, or the page is full. */
   private sawEnd = false
   private isFull = false
 
@@ -232,8 +229,8 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   }
 
   /**
-   * Scans the current partition, because a lower bound must be sought in each partition separately.
-   * Without a lower bound, scans all remaining partitions.
+   * Scans the current partition, or all remaining partitions if there is no lower bound. A lower
+   * bound must be sought in each partition separately.
    */
   private async scanOn(): Promise<void> {
     const { lastPartition, lower } = this.span

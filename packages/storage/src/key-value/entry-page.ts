@@ -9,8 +9,8 @@ export interface EntryParts {
 const NO_MEMORY = Buffer.alloc(0)
 
 /**
- * Entries that were copied from a scan, one after the other in a buffer. Each page has a new
- * buffer, which the returned views keep in memory; everything else is reused.
+ * Entries that were copied from a scan, one after the other in a buffer. Each page gets a new
+ * buffer, because the caller keeps views into it; everything else is reused.
  */
 export class EntryPage {
   count = 0
@@ -55,8 +55,7 @@ export class EntryPage {
   }
 
   /**
-   * @param isKept Whether the cell's memory stays unchanged while it is referred to, so that no
-   *   copy is needed.
+   * @param isKept Whether the cell's memory is never overwritten, so that no copy is needed.
    * @returns whether the page has space for more. The entry that exceeds the limit is still added.
    */
   add(cell: Buffer, at: number, partition: number, isKept: boolean): boolean {
@@ -88,10 +87,7 @@ export class EntryPage {
     return this.partitions[index]!
   }
 
-  /**
-   * @returns the offset of the copy in `buffer`. Allocates a new buffer when the current one is
-   *   full.
-   */
+  /** Copies the bytes to `buffer`, which is replaced when full. Returns the offset of the copy. */
   private copy(cell: Buffer, from: number, to: number): number {
     const bytes = to - from
     if (this.used + bytes > this.buffer.length) {

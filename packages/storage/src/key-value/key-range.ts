@@ -12,16 +12,13 @@ export interface KeyRange {
   readonly lte?: Bytes | undefined
   /** Only keys that begin with these bytes. */
   readonly prefix?: Bytes | undefined
-  /** The most entries, 0 or more. Default: all. */
+  /** The maximum number of entries, 0 or more. Default: all. */
   readonly limit?: number | undefined
   /** Whether the iteration begins with the last entry. Default false. */
   readonly reverse?: boolean | undefined
 }
 
-/**
- * A range with one lower and one upper bound: in each partition, the keys from `lower` to below
- * `upper`.
- */
+/** A parsed `KeyRange`: in each partition, the keys from `lower` to below `upper`. */
 export interface IterationBounds {
   readonly firstPartition: number
   readonly lastPartition: number
@@ -69,18 +66,17 @@ export function parseRange(range: KeyRange, partitions: number): IterationBounds
   }
 }
 
-/** Whether the span contains no key. */
 export function isEmptySpan({ lower, upper, limit }: IterationBounds): boolean {
   if (limit === 0 || upper?.length === 0) return true
   return lower !== undefined && upper !== undefined && Buffer.compare(lower, upper) >= 0
 }
 
-/** A key just below a bound would end in endless 0xff bytes. This many are used instead. */
+/** The key just below a bound would end in endless 0xff bytes. This many stand in for them. */
 const PADDING_BYTES = 32
 
 /**
- * Returns a key just below `lower`, so that a scan after it begins at `lower`. Only very unusual
- * keys lie between the two.
+ * Returns a key just below `lower`, so that a scan that starts after this key begins at `lower`.
+ * Only very unusual keys lie between the two.
  * @returns undefined when no key is below `lower`.
  */
 export function keyBelow(lower: Buffer): Buffer | undefined {

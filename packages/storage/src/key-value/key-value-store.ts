@@ -52,11 +52,11 @@ const ALL: KeyRange = Object.freeze({})
  * Keys have 1 to 65,535 bytes, values 0 to 16 MiB. A string stands for its UTF-8 bytes. Arguments
  * are copied before a call returns, and the caller owns the returned Buffers.
  *
- * Calls reject with a CassioError. Its `code` never changes, and its `applied` says whether a write
- * may have taken effect: CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, CASSIO_OVERLOADED (wait
- * until some writes are acknowledged), CASSIO_DISK_FULL, CASSIO_CORRUPT, CASSIO_STORAGE,
- * CASSIO_CLOSED. Other wrong arguments reject with a TypeError or RangeError. Methods that return
- * no promise throw these errors.
+ * Calls reject with a CassioError, whose `applied` says whether a write may have taken effect. Its
+ * `code` is stable: CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, CASSIO_OVERLOADED (wait until
+ * some writes are acknowledged), CASSIO_DISK_FULL, CASSIO_CORRUPT, CASSIO_STORAGE or CASSIO_CLOSED.
+ * Other wrong arguments reject with a TypeError or RangeError. Methods that return no promise throw
+ * these errors.
  */
 export class KeyValueStore {
   private readonly encoder: CellEncoder
@@ -163,7 +163,7 @@ export class KeyValueStore {
    * the order of keys. `reverse` gives the opposite order. This is not a snapshot: if an entry is
    * written meanwhile, either its old or its new version is returned.
    *
-   * The caller owns the Buffers, but up to 512 KiB of them share memory: copy what is kept for
+   * The caller owns the Buffers, but up to 512 KiB of them share memory: copy any that you keep for
    * long.
    */
   entries(range: KeyRange = ALL): EntryIterator<KeyValueEntry> {
@@ -191,8 +191,8 @@ export class KeyValueStore {
   }
 
   /**
-   * Makes `directory` a copy of all that is stored now, by hard links. It must be on the same file
-   * system, and must be empty or not exist. The copy opens like any store.
+   * Makes `directory` a copy of the store as it is now, by hard links. The directory must be on the
+   * same file system, and must be empty or not exist. The copy opens like any store.
    */
   snapshot(directory: string): Promise<void> {
     return this.cells.snapshot(directory)

@@ -10,14 +10,14 @@ import {
 const HIGH_WORD = 2 ** 32
 
 /**
- * The stamps of a store's own writes. Each is above all earlier ones and above `newest`, whatever
- * the clock does, so that the later write always wins. While the clock does not advance, or is
- * behind, the counter rises; when the counter is full, the milliseconds rise.
+ * Makes the stamps of a store's own writes. Each stamp is above all earlier stamps and above
+ * `newest`, whatever the clock does, so that the later write always wins. While the clock stands
+ * still or is behind, the counter rises; when the counter is full, the milliseconds rise.
  */
 export class MonotonicStamps {
   private ms: number
   private counter: number
-  /** `ms` as the two words that are written. */
+  /** `ms`, split into its upper 16 and lower 32 bits. */
   private high = 0
   private low = 0
 

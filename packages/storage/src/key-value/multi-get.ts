@@ -49,10 +49,7 @@ export class MultiGet implements ReadSink {
     this.reject(error)
   }
 
-  /**
-   * Starts reads until too many wait for the disk. Reads from memory are answered immediately and
-   * never wait.
-   */
+  /** Starts reads until too many wait for the disk. Reads from memory are answered immediately. */
   private give(): void {
     this.isGiving = true
     const { cells, partitionOf } = this.parts

@@ -13,10 +13,7 @@ import {
 import type { ReadSink } from '../store'
 import { copyOfRange } from './write-bytes'
 
-/**
- * Computes the result of a read. Gets the live cell, which is valid during the call only, or
- * undefined.
- */
+/** Computes a read's result from the live cell, if any. The cell is valid only during the call. */
 export type PickAnswer<Answer> = (cell: Buffer | undefined, at: number) => Answer
 
 type Resolve<Answer> = (answer: Answer) => void
@@ -25,14 +22,14 @@ type Reject = (error: CassioError) => void
 const NONE = -1
 
 /**
- * Running reads, by token. A read that is answered during the call, from memory, only needs its
- * token. Otherwise the table keeps the read's promise until the answer.
+ * Tracks running reads by token, a number that identifies a read to the store. A read that is
+ * answered synchronously needs only its token. For other reads, the promise is kept here.
  */
 export class PendingReads<Answer> implements ReadSink {
   private readonly resolves: (Resolve<Answer> | undefined)[] = []
   private readonly rejects: (Reject | undefined)[] = []
   private readonly free: number[] = []
-  /** The token of the read that is being called, until it is answered. */
+  /** The token of the read call in progress; `NONE` once that read is answered. */
   private current = NONE
   private currentAnswer: Answer | undefined
   private currentError: CassioError | undefined
@@ -51,7 +48,7 @@ export class PendingReads<Answer> implements ReadSink {
     return token
   }
 
-  /** Call it after `read`. */
+  /** Returns the promise for a read. Call it right after the store's `read`. */
   promise(token: number): Promise<Answer> {
     if (this.current === NONE) {
       this.free.push(token)
@@ -66,7 +63,7 @@ export class PendingReads<Answer> implements ReadSink {
     return promise
   }
 
-  /** Call it after `readSync`. @throws the error with which the read has failed. */
+  /** Returns the result of a read, or throws its error. Call it after the store's `readSync`. */
   takeAnswer(token: number): Answer {
     invariant(this.current === NONE, 'a synchronous read is answered before it returns')
     this.free.push(token)

@@ -15,7 +15,7 @@ export class PendingWrites implements WriteSink {
   private readonly written: number[] = []
   private readonly errors: (CassioError | undefined)[] = []
   private readonly free: number[] = []
-  /** The functions of the newest promise. */
+  /** `resolve` and `reject` of the promise that was created last. */
   private newResolve: Resolve | undefined
   private newReject: Reject | undefined
 
@@ -43,8 +43,7 @@ export class PendingWrites implements WriteSink {
 
   onWriteFailed(token: number, error: CassioError): void {
     this.errors[token] ??= error
-    // `applied` has one value for all cells of the token, so counting this one as written is
-    // enough.
+    // Count the cell as written, so that the token's error says `applied: 'unknown'`.
     if (error.applied === 'unknown') this.written[token]! += 1
     this.answer(token)
   }
@@ -75,7 +74,7 @@ export class PendingWrites implements WriteSink {
     return token
   }
 
-  /** One function for all promises, instead of a closure for each. */
+  /** A promise executor shared by all promises, to avoid allocating a closure for each. */
   private readonly takeFunctions = (resolve: Resolve, reject: Reject): void => {
     this.newResolve = resolve
     this.newReject = reject

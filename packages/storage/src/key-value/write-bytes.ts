@@ -41,7 +41,7 @@ export function writeBytes(target: Buffer, at: number, bytes: Uint8Array): numbe
   return at + length
 }
 
-/** A copy of `source[from..to)`. Small ones come from the buffer pool of Node.js. */
+/** A copy of `source[from..to)`. Small copies come from the buffer pool of Node.js. */
 export function copyOfRange(source: Buffer, from: number, to: number): Buffer {
   const length = to - from
   const copy = Buffer.allocUnsafe(length)
@@ -50,10 +50,7 @@ export function copyOfRange(source: Buffer, from: number, to: number): Buffer {
   return copy
 }
 
-/**
- * @returns a negative number, 0 or a positive number when `bytes[from..to)` is below, equal to or
- *   above `other`.
- */
+/** Negative, 0 or positive when `bytes[from..to)` is below, equal to or above `other`. */
 export function compareToKey(bytes: Buffer, from: number, to: number, other: Buffer): number {
   const length = Math.min(to - from, other.length)
   for (let i = 0; i < length; i += 1) {

@@ -39,10 +39,7 @@ export class Drops {
     return new Drops(partitions, tables)
   }
 
-  /**
-   * The partitions of a table whose cells may be dropped, in rising order; undefined when there are
-   * none.
-   */
+  /** The dropped partitions that are hidden in a table, in rising order; undefined if none is. */
   hiddenIn(entry: ListedTable): Uint32Array | undefined {
     const hidden: number[] = []
     this.visitHidden(entry, (i) => hidden.push(this.partitions[i]!))
@@ -50,8 +47,8 @@ export class Drops {
   }
 
   /**
-   * Keeps only the drops that affect one of these tables, or an output of a running merge that
-   * reads them.
+   * Keeps only the drops that affect one of these tables. Those drops also cover the outputs of any
+   * running merge that reads the tables.
    */
   neededBy(tables: readonly ListedTable[]): Drops {
     if (this.count === 0) return this

@@ -26,14 +26,15 @@ import { Drops } from './drops'
  *  28  the tables
  *
  * A table: u48 number, u8 kind, u8 flags (1 applied, 2 has `after`, 4 format 2), u48 run, u48
- * bytes, u32 blocks, u48 cells, u48 cell bytes, 16 B smallest stamp, 16 B largest, u48 half
- * expired, u32 footer CRC, position of the first cell, of the last, and `after` if it has one. A
- * position: u32 partition, u16 key length, key.
+ * bytes, u32 blocks, u48 cells, u48 cell bytes, 16 B smallest stamp, 16 B largest stamp, u48
+ * `halfExpiredMs`, u32 footer CRC, the positions of the first and the last cell, and `after` if the
+ * table has it. A position: u32 partition, u16 key length, key.
  *
- * In version 2 the dropped partitions follow: u32 number of rows, and for each row of consecutive
- * partitions: u32 the first, u32 their number, u48 the first table whose cells count for them. In
- * version 3 the value files come after that: see `encodeValues`. Version 4 is version 3 with the
- * feature level, a u16, directly after the version. Further layouts need only a level.
+ * In version 2 the dropped partitions follow, as rows of consecutive partitions: u32 number of
+ * rows, and for each row u32 first partition, u32 count, and a u48 table number. The row's
+ * partitions are hidden in all tables with lower numbers. In version 3 the value files come after
+ * that: see `encodeValues`. Version 4 is version 3 with the feature level, a u16, directly after
+ * the version. Future layouts raise the feature level instead of the version.
  */
 const VERSION = 1
 const VERSION_WITH_DROPS = 2
@@ -74,7 +75,7 @@ export interface ManifestState {
   readonly drops: Drops
   /** In rising order. */
   readonly valueFiles: readonly ValueFileInfo[]
-  /** No program without this level opens the store. It never falls. Absent while it is 0. */
+  /** A program below this level cannot open the store. The level never falls; absent while 0. */
   readonly featureLevel?: number
 }
 
@@ -126,7 +127,7 @@ export function decodeManifest(bytes: Buffer): ManifestState {
   const count = reader.uint(4)
   const plain: ManifestTable[] = []
   for (let i = 0; i < count; i += 1) plain.push(readTable(reader))
-  // Keyspaces have their partitions after those that the manifest counts.
+  // The partitions of further keyspaces are numbered above the manifest's `partitions`.
   const end = featureLevelOf(level) >= FeatureLevel.keyspaces ? PARTITIONS_MAX : partitions
   const drops = version === VERSION ? Drops.none : readDrops(reader, end)
   const { tables, valueFiles } =
@@ -135,7 +136,7 @@ export function decodeManifest(bytes: Buffer): ManifestState {
   return { nextNumber, nextRun, logFirst, partitions, tables, drops, valueFiles, ...level }
 }
 
-/** A later level may have another layout, so it is refused before the rest is read. */
+/** Refuses an unknown feature level before the rest is read, since its layout may differ. */
 function readLevel(reader: Reader): number {
   const level = reader.uint(LEVEL_BYTES)
   if (level === 0) throw unreadable('it has no feature level')
@@ -325,9 +326,8 @@ function encodeValues(
 }
 
 /**
+ * Decodes the output of `encodeValues`; undefined if a table refers to an unlisted file.
  * @param uint Reads the next number of `size` bytes, and throws at the end of the input.
- * @returns the files, and the uses of each table; undefined when a table refers to a file that is
- *   not listed.
  */
 function readValues(
   uint: (size: number) => number,

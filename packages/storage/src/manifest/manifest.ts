@@ -20,18 +20,18 @@ export class Manifest {
   /**
    * Reads the manifest of the store in `directory`, or creates the first one.
    *
-   * @param partitions The number with which the store is opened.
+   * @param partitions The number of partitions with which the store is opened.
    * @throws CassioError CASSIO_CORRUPT when the manifest is damaged, or is missing although there
-   *   are tables or log segments: only the manifest says which of them count. CASSIO_CONFIG when
-   *   the store was created with another number of partitions.
+   * are tables or log segments: only the manifest says which of them count. CASSIO_CONFIG when the
+   * store was created with another number of partitions.
    */
   static async open(disk: Disk, directory: string, partitions: number): Promise<Manifest> {
     const path = `${directory}/MANIFEST`
     const payload = await readRecord(disk, path)
     if (payload !== undefined) {
       // The previous process may have been killed between the rename and its sync. Then a power cut
-      // could bring back the old manifest, after this process has removed files that it names. So
-      // sync first.
+      // could bring back the old manifest, after this process has removed files that the old
+      // manifest names. So sync first.
       await syncDirectory(disk, directory)
       const state = decodeManifest(payload)
       if (state.partitions !== partitions) {
@@ -75,8 +75,8 @@ export class Manifest {
   /**
    * Makes `state` current, durably. Wait for the promise before the next call.
    *
-   * @throws an error for which `isDiskFull` holds: the old state is still current, and the call may
-   *   be repeated. After any other error it is unknown which of the two is current.
+   * @throws the disk's errors. If the disk was full (`isDiskFull`), the old state is still current,
+   * and the call may be repeated. After any other error it is unknown which state is current.
    */
   async write(state: ManifestState): Promise<void> {
     invariant(featureLevelOf(state) >= featureLevelOf(this.current), 'the level never falls')

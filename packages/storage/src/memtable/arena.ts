@@ -1,23 +1,17 @@
 import { copyBytes, invariant } from '@cassiopeia/protocol'
 import { ChunkPool } from './chunk-pool'
 
-/** Chunks double from the first size to the second, so that an idle store uses little memory. */
+/** Chunk sizes double from the first to the maximum, so that an idle store uses little memory. */
 const CHUNK_BYTES_FIRST = 64 * 1024
 const CHUNK_BYTES_MAX = 4 * 1024 * 1024
-/**
- * No chunk has more than this share of the arena's expected size, because the last one may stay
- * empty.
- */
+/** A chunk has at most this share of the arena's expected size: the last one may go unused. */
 const CHUNK_SHARE = 1 / 8
 const CHUNK_BYTES_MIN = 4 * 1024
 
-/** Number of sizes between one power of two and the next. */
+/** The number of chunk sizes for large cells between one power of two and the next. */
 const LARGE_STEPS = 16
 
-/**
- * Rounds the size of a large cell's chunk up to one of a few sizes, so that its memory can be
- * reused for other large cells.
- */
+/** Rounds a large cell's chunk up to one of a few sizes, so that the pool can reuse it. */
 function sizeForLarge(bytes: number): number {
   const step = 2 ** Math.floor(Math.log2(bytes)) / LARGE_STEPS
   return Math.ceil(bytes / step) * step
@@ -35,7 +29,7 @@ export class Arena {
   readonly buffers: Buffer[] = []
   /** Allocated memory, used or not. */
   bytes = 0
-  /** Bytes of the cells in it. */
+  /** Bytes of the cells in the arena. */
   usedBytes = 0
   private readonly used: number[] = []
   private tail = -1
@@ -80,7 +74,7 @@ export class Arena {
     return offset
   }
 
-  /** The buffer for the next cell, unless that needs another chunk; undefined before the first. */
+  /** The last chunk, to which cells are appended; undefined before the first cell. */
   get tailBuffer(): Buffer | undefined {
     return this.buffers[this.tail]
   }
@@ -100,7 +94,7 @@ export class Arena {
     return this.buffers[index]!.subarray(0, this.used[index]!)
   }
 
-  /** Ends the current range: what is appended next belongs to another one. */
+  /** Ends the current range, so that `takeRanges` returns later bytes in a separate buffer. */
   closeRange(): void {
     if (this.tail < 0) return
     const end = this.used[this.tail]!

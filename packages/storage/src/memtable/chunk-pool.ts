@@ -1,28 +1,25 @@
 /**
- * A memtable may use this many times its size: it can outgrow it while the previous one is flushed,
- * and large cells leave gaps.
+ * The pool keeps up to this many times a memtable's size. A memtable can outgrow its size while the
+ * previous memtable is flushed, and large cells leave gaps.
  */
 const SURPLUS = 1.5
 
 /**
- * Reuses the memory of released memtables for new ones. The garbage collector would free it late,
- * because it sees only the small objects that refer to it. With a pool, the memory that a store
- * really uses matches the memory that it counts. Pure.
+ * Reuses the memory of released memtables for new memtables. The garbage collector would free that
+ * memory late, because it sees only the small objects that refer to it. With a pool, the memory
+ * that a store really uses matches the memory that it counts. Pure.
  */
 export class ChunkPool {
   /** Bytes that are free for reuse. */
   bytes = 0
   private usedBytes = 0
   private readonly free = new Map<number, ArrayBuffer[]>()
-  /** Memory in use, with the number of its loans. */
+  /** The buffers in use, each with its number of loans (see `lend`). */
   private readonly used = new Map<ArrayBufferLike, number>()
 
   private readonly bytesMax: number
 
-  /**
-   * @param memtableBytes Size of a memtable. Free memory beyond one memtable's is left to the
-   *   collector.
-   */
+  /** @param memtableBytes Size of a memtable. The pool keeps about one memtable's memory. */
   constructor(memtableBytes: number) {
     this.bytesMax = memtableBytes * SURPLUS
   }
@@ -38,7 +35,7 @@ export class ChunkPool {
   }
 
   /**
-   * The pool's memory outside the live memtables, whose size is `bytes`. It includes a flushed
+   * The pool's memory outside the live memtables, whose size is `bytes`. This includes a flushed
    * memtable that is not released yet.
    */
   bytesOutside(bytes: number): number {
@@ -46,8 +43,8 @@ export class ChunkPool {
   }
 
   /**
-   * Lets a reader use the memory for any time. The pool does not reuse it before `takeBack`. Memory
-   * that is released while it is lent is left to the garbage collector.
+   * Lets a reader use the memory for as long as it likes. The pool does not reuse the memory before
+   * `takeBack`. Memory that is released while it is lent is left to the garbage collector.
    * @returns false when the memory is not in use or not from this pool.
    */
   lend(memory: ArrayBufferLike): boolean {

@@ -38,8 +38,8 @@ export function compareBytes(
 
 /**
  * The length of the prefix that two ranges of bytes share.
- * @param known They are known to share this many bytes.
- * @param length The length of the shorter one.
+ * @param known The number of bytes that the ranges are already known to share.
+ * @param length The length of the shorter range.
  */
 export function sharedBytes(
   a: Buffer,
@@ -66,11 +66,7 @@ export function commonPrefix(lower: Buffer, upper: Buffer | undefined): Buffer {
 /** Keys usually differ early, so a loop compares this many bytes before native code takes over. */
 const KEY_LOOP_BYTES_MAX = 48
 
-/**
- * Compares the keys of two cells as `Buffer.compare` does.
- * @returns a negative number, 0 or a positive number when `a` comes before, has the same key as, or
- *   comes after `b`.
- */
+/** Compares the keys of two cells as `Buffer.compare` does: negative, 0 or positive. */
 export function compareCellKeys(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
   const aLength = cellKeyLength(a, aAt)
   const bLength = cellKeyLength(b, bAt)
@@ -89,7 +85,6 @@ export function compareCellKeys(a: Buffer, aAt: number, b: Buffer, bAt: number):
 /** Maps the key `bytes[from..to)`, whose `keyHash` is `hash`, to its partition. */
 export type PartitionOf = (hash: number, bytes: Uint8Array, from: number, to: number) => number
 
-/** The partition of a cell whose key has this hash. */
 export function cellPartition(
   partitionOf: PartitionOf,
   hash: number,
@@ -100,24 +95,17 @@ export function cellPartition(
   return partitionOf(hash, cell, keyAt, keyAt + cellKeyLength(cell, at))
 }
 
-/** `keyHash` of a cell's key. */
 export function cellKeyHash(cell: Buffer, at: number): number {
   const keyAt = at + CELL_HEADER_BYTES
   return keyHash(cell, keyAt, keyAt + cellKeyLength(cell, at))
 }
 
-/** Bytes in a head. */
+/** The number of key bytes that `headOf` packs into a number. */
 const HEAD_BYTES = 4
-/**
- * Flips the sign bit, so that signed 32-bit integers sort as unsigned ones do. V8 stores signed
- * ones without extra memory.
- */
+/** Flipping this bit makes signed integers sort as unsigned. V8 stores signed ones unboxed. */
 const SIGN = 0x8000_0000
 
-/**
- * The first 4 bytes of `bytes[from..to)`, padded with zeros, as a number that sorts as the bytes
- * do.
- */
+/** The first 4 bytes of `bytes[from..to)`, zero-padded, as a number that sorts like them. */
 export function headOf(bytes: Buffer, from: number, to: number): number {
   let head = 0
   for (let at = from; at < from + HEAD_BYTES; at += 1)

@@ -15,7 +15,7 @@ import type { Arena } from './arena'
 import { ChunkPool } from './chunk-pool'
 import { sameBytes } from './key-bytes'
 
-/** Bound here, because a call through another package's exports is slower outside the bundle. */
+/** A local constant, because calls through a package's exports are slower outside the bundle. */
 const mix = mix32
 
 /** No slot: the key does not exist, or the list has ended. */
@@ -39,19 +39,17 @@ const BUCKETS_PER_KEY = 2
 const KEY_INDEX_BYTES = (SLOT_WORDS + BUCKETS_PER_KEY) * 4
 const PARTITIONS_MAX = 2 ** 24
 const CACHE_LINE_BYTES = 64
-/**
- * The most keys that are prefetched together: more would evict each other from the processor's
- * cache.
- */
+/** The most keys to prefetch together: more would evict each other from the CPU cache. */
 export const PREFETCH_MAX = 64
 
 /**
  * The newest cell of every key that was written since the memtable was created: an index over its
  * arena. Each key has one slot, whose number never changes. Slots are linked in a hash table, for
- * reads, and in one list per partition, for scans and flushes.
+ * reads, and in one list per partition, for scans and flushes. The memtable is not kept sorted:
+ * readers and flushes sort a partition when they need its order.
  *
- * The table uses Litwin's linear hashing: it grows by one bucket at a time, so that no write waits
- * for a rehash of the whole table. Pure; an operation allocates nothing.
+ * The hash table uses Litwin's linear hashing: it grows by one bucket at a time, so that no write
+ * waits for a rehash of the whole table. Pure; an operation allocates nothing.
  *
  * @see Litwin, "Linear Hashing: A New Tool for File and Table Addressing", VLDB 1980.
  */
@@ -60,10 +58,7 @@ export class Memtable {
   tombstones = 0
   /** Bytes of the newest cells of all keys. */
   cellBytes = 0
-  /**
-   * Milliseconds of the largest stamp of any cell that was passed to `apply`; -1 when there was
-   * none.
-   */
+  /** The time of the largest stamp that was passed to `apply`; -1 when there was none. */
   maxStampMs = -1
   /** Addresses of the cells with the smallest and the largest stamp. */
   private minChunk = 0
@@ -75,12 +70,12 @@ export class Memtable {
   private readonly bucketPages: Uint32Array[]
   private buckets = BUCKETS_MIN
   /**
-   * The low bits of a tag choose its bucket, and this mask selects them: 2^n − 1, with 2^n at least
-   * `buckets`. If that bucket does not exist yet, one bit less is used.
+   * Selects the low bits of a key's 32-bit hash (its tag), which choose the bucket: 2^n − 1, with
+   * 2^n at least `buckets`. If that bucket does not exist yet, one bit less is used.
    */
   private bucketMask = BUCKETS_MIN * 2 - 1
   private partitionHeads = new Uint32Array(64)
-  /** Never used. Storing the result keeps the compiler from removing the reads of `prefetch`. */
+  /** Never read. Storing the result keeps the compiler from removing the reads of `prefetch`. */
   prefetched = 0
   private readonly prefetchLinks = new Uint32Array(PREFETCH_MAX)
 
@@ -109,7 +104,7 @@ export class Memtable {
     return (pages + this.partitionHeads.length) * 4
   }
 
-  /** Grows the index for `keys` keys. Costs nothing while it is empty. */
+  /** Grows the index for `keys` keys. This is cheap while the index is empty. */
   reserve(keys: number): void {
     // Two buckets for each key keep the chains short, even in buckets that are not split yet.
     const buckets = Math.min(keys * BUCKETS_PER_KEY, BUCKETS_MAX)
@@ -199,10 +194,10 @@ export class Memtable {
   }
 
   /**
-   * Adds the cell at `offset` in `chunk` of the arena. It becomes the newest of its key unless a
-   * newer one is there. It also replaces an equal one.
+   * Adds the cell at `offset` in `chunk` of the arena. It replaces the key's current cell, unless
+   * that cell is newer.
    *
-   * @returns NO_SLOT when it is now the newest, otherwise the slot of the newer cell.
+   * @returns NO_SLOT when the added cell is now the newest, otherwise the slot of the newer cell.
    */
   apply(hash: number, partition: number, chunk: number, offset: number): number {
     const cell = this.arena.buffers[chunk]!
@@ -238,15 +233,12 @@ export class Memtable {
     return page[(slot & PAGE_MASK) * SLOT_WORDS + SLOT_OFFSET]!
   }
 
-  /**
-   * The largest stamp of any cell that was passed to `apply`: 16 bytes, a view; undefined without
-   * cells.
-   */
+  /** A view of the largest stamp that was passed to `apply`; undefined without cells. */
   maxStamp(): Buffer | undefined {
     return this.stampAt(this.maxChunk, this.maxOffset)
   }
 
-  /** The smallest such stamp. */
+  /** Like `maxStamp`, for the smallest stamp. */
   minStamp(): Buffer | undefined {
     return this.stampAt(this.minChunk, this.minOffset)
   }
@@ -256,12 +248,12 @@ export class Memtable {
     return this.partitionHeads.length
   }
 
-  /** A link to the newest slot of a partition; 0 when it has none. */
+  /** A link (slot number plus one) to the newest slot of a partition; 0 when it has none. */
   firstLink(partition: number): number {
     return this.partitionHeads[partition] ?? 0
   }
 
-  /** A link to the previous slot of the same partition; 0 at the end. */
+  /** A link to the next older slot of the same partition; 0 at the end. */
   linkAfter(slot: number): number {
     return this.slotPages[slot >>> PAGE_BITS]![(slot & PAGE_MASK) * SLOT_WORDS + SLOT_NEXT]!
   }
@@ -349,7 +341,7 @@ export class Memtable {
     bucketPage[bucket & PAGE_MASK] = slot + 1
   }
 
-  /** Adds one bucket, and moves those slots to it that now belong there from its sibling. */
+  /** Adds one bucket by splitting its sibling: moves the slots that now hash to the new bucket. */
   private splitBucket(): void {
     if (this.buckets > this.bucketMask) this.bucketMask = this.bucketMask * 2 + 1
     const added = this.buckets

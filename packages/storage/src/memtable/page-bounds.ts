@@ -4,7 +4,6 @@ import { commonPrefix } from './key-bytes'
 import { type Memtable, PAGE_BITS } from './memtable'
 import { compareSlots } from './sorted-slots'
 
-/** Slots in a page. */
 export const PAGE_SLOTS = 1 << PAGE_BITS
 
 /** The prefix filter is sized for this many keys, for which it takes 512 KiB. */
@@ -12,11 +11,11 @@ const FILTER_KEYS = 256 * 1024
 
 /**
  * The lowest and highest key of each page of a memtable's slots, and a filter of the prefixes of
- * all keys, so that a search for a range can skip most pages. They are computed when a search first
- * reaches the page, and stay valid because slots keep their keys. Pure.
+ * all keys, so that a search for a range can skip most pages. A page's bounds are computed when a
+ * search first reaches it, and stay valid because slots keep their keys. Pure.
  */
 export class PageBounds {
-  /** The slot with the page's lowest key; undefined until it is computed. */
+  /** For each page, the slot with the lowest key; undefined until the page is computed. */
   private readonly lowest: number[] = []
   private readonly highest: number[] = []
   /** Covers all computed pages. */

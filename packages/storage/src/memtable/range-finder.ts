@@ -7,7 +7,7 @@ import { PAGE_SLOTS, type PageBounds } from './page-bounds'
 const STEP_PAGES = 8
 /** Computing the bounds of one page takes as long as searching this many pages. */
 const COMPUTING_PAGES = 8
-/** With more keys than this it is quicker to search the partitions. */
+/** With more matching keys than this, it is quicker to search each partition. */
 const FOUND_MAX = 256
 
 /**
@@ -74,7 +74,7 @@ export class RangeFinder {
   }
 }
 
-/** Compares backwards, because the keys of a store mostly differ near the end of the prefix. */
+/** Compares the prefix backwards, because keys mostly differ near the end of a prefix. */
 function beginsWith(cell: Buffer, at: number, prefix: Buffer): boolean {
   if (cellKeyLength(cell, at) < prefix.length) return false
   const from = at + CELL_HEADER_BYTES

@@ -6,7 +6,7 @@ import type { Memtable } from './memtable'
 /** No entry: a search or a walk has passed the first or the last one. */
 export const NO_ENTRY = -1
 
-/** A node has 64 words: four of a header, then the heads of its entries, then their slots. */
+/** A node has 64 words: a header of four, then its entries' heads (see `SlotTree`) and slots. */
 const NODE_BITS = 6
 const NODE_MASK = (1 << NODE_BITS) - 1
 const COUNT = 0
@@ -15,7 +15,7 @@ const SHARED = 1
 /** A leaf has the addresses of its neighbours. */
 const PREVIOUS = 2
 const NEXT = 3
-/** An inner node has the address of a second node, whose words are its children. */
+/** An inner node has the address of a second node, whose words are the children's addresses. */
 const CHILDREN = 2
 const HEADS = 4
 const ENTRIES_MAX = 30
@@ -23,7 +23,7 @@ const SLOTS = HEADS + ENTRIES_MAX
 const NO_NODE = -1
 const NO_KEY: Buffer = Buffer.alloc(0)
 
-/** A page is as large as a page of a memtable's buckets, so the pool can reuse either as both. */
+/** Pages are as large as a memtable's bucket pages, so that the pool can reuse them for both. */
 const PAGE_BITS = 12
 const PAGE_MASK = (1 << PAGE_BITS) - 1
 const PAGE_BYTES = 4 << PAGE_BITS
@@ -39,7 +39,7 @@ export class TreePages {
     return this.pages.length * PAGE_BYTES
   }
 
-  /** @returns the address of a new node, whose words are undefined. */
+  /** @returns the address of a new node, whose words are not initialized. */
   takeNode(): number {
     const node = this.end
     if ((node & PAGE_MASK) === 0) this.pages.push(new Int32Array(this.pool.take(PAGE_BYTES)))
@@ -58,8 +58,8 @@ export class TreePages {
  * A B+ tree of a memtable's slots, in the order of their keys. Slots keep their keys and are never
  * removed, so the tree only grows. An inner node has the slot of the lowest key of each child.
  *
- * The keys lie in the arena, where each costs two cache misses. So a node stores a *head* for each
- * entry, as `Separators` does: the 4 bytes after the prefix that all its keys share. A search
+ * The keys lie in the arena, where reading one costs two cache misses. So a node stores a *head*
+ * for each entry: the 4 key bytes after the prefix that all keys of the node share. A search
  * compares heads, and reads about one key in each node.
  *
  * An *entry* is the address of a leaf plus an index in it. It is valid until `size` changes. Pure.
@@ -78,8 +78,8 @@ export class SlotTree {
   private from = 0
   private to = 0
   /**
-   * The key is known to share this many bytes with all entries of the last node that was searched,
-   * and so with the lowest key of each of its children.
+   * The search key is known to share this many bytes with all entries of the last node that was
+   * searched, and so with the lowest key of each child of that node.
    */
   private known = 0
 
@@ -164,8 +164,8 @@ export class SlotTree {
   }
 
   /**
-   * The number of a node's entries below the key. It searches as if the key had the node's prefix,
-   * and checks that afterwards with the entry that it has found, which the caller will read anyway.
+   * The number of a node's entries below the search key. The binary search assumes that the key has
+   * the node's prefix. That is checked afterwards against the entry found, which is read anyway.
    */
   private rank(node: number): number {
     const { key, from, to, memtable, known } = this
@@ -196,7 +196,7 @@ export class SlotTree {
     return key[from + this.known]! < cell[keyAt + this.known]! ? 0 : count
   }
 
-  /** Whether the slot's key is below the key, if their first `shared` bytes are equal. */
+  /** Whether the slot's key is below the search key. Their first `shared` bytes must be equal. */
   private isBelow(slot: number, shared: number): boolean {
     const cell = this.memtable.cellOf(slot)
     const from = this.memtable.offsetOf(slot) + CELL_HEADER_BYTES
@@ -218,7 +218,7 @@ export class SlotTree {
     return this.add(node, level, index + 1, this.slotAt(sibling), sibling)
   }
 
-  /** Like `put`, but splits a full node. @returns as `insertBelow` does. */
+  /** Like `put`, but splits a full node. @returns the new right sibling, or NO_NODE. */
   private add(node: number, level: number, index: number, slot: number, child: number): number {
     if (this.word(node + COUNT) < ENTRIES_MAX) {
       this.put(node, index, slot, child)
@@ -231,7 +231,7 @@ export class SlotTree {
     return sibling
   }
 
-  /** Moves the entries from `kept` on to a new right sibling, and returns that. */
+  /** Moves the entries from index `kept` on to a new right sibling, and returns the sibling. */
   private split(node: number, level: number, kept: number): number {
     const sibling = this.newNode(level)
     for (let i = kept; i < ENTRIES_MAX; i += 1) {

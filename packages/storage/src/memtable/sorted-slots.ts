@@ -5,20 +5,20 @@ import { SlotTree, TreePages } from './slot-tree'
 
 /** Slots that one step sorts: about half a millisecond. */
 export const SORTED_PER_STEP = 1_024
-/** A partition with at most this many slots is sorted by each reader, which saves a tree. */
+/** A partition with at most this many slots gets no tree: each reader sorts it anew. */
 export const UNSORTED_SLOTS_MAX = 8
 /** The heap that a partition's objects take, besides the nodes of its tree. */
 const OBJECT_BYTES = 200
 
 /**
- * The slots of one partition in the order of their keys. Writes do not maintain the order: a reader
- * adds the slots that are new since the last one, which come first in the partition's list. Pure.
+ * The slots of one partition in key order. Writes do not maintain this order. Instead a reader
+ * calls `sort` to add the new slots, which come first in the partition's list. Pure.
  */
 export class SortedSlots {
   readonly tree: SlotTree
-  /** All slots up to this link are in the tree. Newer slots have higher links. */
+  /** All slots up to this link (slot number plus one) are in the tree. Newer slots are higher. */
   seen = 0
-  /** A walk adds the slots from the link `top` back to `seen`, and continues at `link`. */
+  /** A pass of `sort` adds the slots from link `top` back to `seen`; it resumes at `link`. */
   private top = 0
   private link = 0
 
@@ -52,7 +52,7 @@ export class SortedSlots {
   }
 }
 
-/** The sorted slots of those partitions of a memtable that were read in order. Pure. */
+/** The `SortedSlots` of each partition of a memtable that a scan or range read has sorted. Pure. */
 export class PartitionOrders {
   private readonly orders = new Map<number, SortedSlots>()
   private readonly pages: TreePages

@@ -5,18 +5,15 @@ import type { Position } from '../table/position'
  * scans: it reads ahead into its own memory and does not use the block cache.
  */
 export interface CellCursor {
-  /**
-   * True before the first cell is loaded and after the last. `buffer` and `at` are meaningless
-   * then.
-   */
+  /** True before the first cell is loaded and after the last: `buffer` and `at` are invalid. */
   readonly ended: boolean
   /** The current cell lies at `buffer[at]`, valid until the next call of any method. */
   readonly buffer: Buffer
   readonly at: number
   readonly partition: number
   /**
-   * Moves to the first cell above `after`, or to the very first when undefined; also backwards.
-   * Must be called first.
+   * Moves forwards or backwards to the first cell above `after`, or to the very first cell if
+   * `after` is undefined. Must be called first.
    * @throws CassioError CASSIO_CORRUPT with the field `table`; the disk's own errors.
    */
   seek(after: Position | undefined): Promise<void>

@@ -15,7 +15,7 @@ const NO_CELL = Buffer.alloc(0)
  * Unlike other cursors, `advance` may throw CASSIO_CORRUPT too.
  */
 export class ChainCursor implements CellCursor {
-  /** The table of `cursor`. */
+  /** The index in `tables` of the table that `cursor` reads. */
   private index = 0
   private cursor: TableCursor | undefined
 
@@ -76,10 +76,7 @@ export class ChainCursor implements CellCursor {
     this.readAhead.free()
   }
 
-  /**
-   * The index of the first table with a cell above `after`; the number of tables when there is
-   * none.
-   */
+  /** The index of the first table with a cell above `after`, or else `tables.length`. */
   private find(after: Position): number {
     const { tables } = this
     let low = 0

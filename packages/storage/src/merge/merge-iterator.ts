@@ -7,14 +7,14 @@ import type { CellCursor } from './cell-cursor'
 const NO_CELL = Buffer.alloc(0)
 
 /**
- * Merges cursors into one that has each key once, with the version that `reconcile` prefers. If
- * several inputs have equal cells, it returns the cell of the first.
+ * Merges cursors into one cursor that has each key once, in its newest version (`reconcile`). If
+ * several inputs have equal cells, it returns the cell of the first of these inputs.
  *
  * The inputs are kept in a list, ordered by their current keys, with a flag where two neighbours
  * have the same key. After an input has advanced, it is compared with the next input in the list.
- * Only if it now comes later is it moved, by binary search. With one long input and a few short
- * ones that is one comparison for each cell; with many similar ones it is about log2 of their
- * number. A cell allocates nothing.
+ * If it now comes later, it is moved by binary search. With one long input and a few short inputs
+ * that is one comparison for each cell; with many similar inputs it is about log2 of their number.
+ * Nothing is allocated per cell.
  */
 export class MergeIterator implements CellCursor {
   /**
@@ -63,7 +63,7 @@ export class MergeIterator implements CellCursor {
   /** After an error the iterator can only seek again or be closed. */
   async seek(after: Position | undefined): Promise<void> {
     this.forget()
-    // In parallel, since each input waits for its own file. None may still run when this settles.
+    // Seek in parallel, as each input reads its own file. Wait for all, even if one has failed.
     const sought = await Promise.allSettled(this.inputs.map((input) => input.seek(after)))
     for (const outcome of sought) if (outcome.status === 'rejected') throw outcome.reason
     for (let input = 0; input < this.inputs.length; input += 1) {
@@ -148,8 +148,7 @@ export class MergeIterator implements CellCursor {
       const middle = (low + high) >>> 1
       const comparison = this.compare(input, order[middle]!)
       if (comparison === 0) {
-        // Insert it after the equal one. If more equal ones follow, the new entry takes over that
-        // flag.
+        // Insert after the equal input. The new entry inherits that input's `tied` flag.
         low = middle + 1
         same = true
         break

@@ -10,7 +10,7 @@ export interface PackedCells {
   readonly partitions: Uint32Array
 }
 
-/** Walks over packed cells. A seek passes them one by one, so it suits walks that go forward. */
+/** Walks over packed cells. A seek is a linear search, so this suits walks that go forward. */
 export class PackedCursor implements CellCursor {
   readonly buffer: Buffer
   at = 0

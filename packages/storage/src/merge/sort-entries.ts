@@ -72,7 +72,7 @@ export class SortedEntries {
     return this.partitions[this.partitionIndex]!
   }
 
-  /** Visits all cells, in the order of the partitions' lists. */
+  /** Visits all cells by partition, but unsorted within each partition. */
   forEach(visit: (cell: Buffer, at: number, chunk: number) => void): void {
     for (let entry = 0; entry < this.count; entry += 1) {
       const chunk = this.chunkOf[entry]!

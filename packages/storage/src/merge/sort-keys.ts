@@ -3,10 +3,7 @@ const INSERTION_MAX = 12
 /** Doubles represent integers of this many bits exactly. */
 const EXACT_BITS = 53
 
-/**
- * The locations of keys: key `i` has `lengths[i]` bytes from `starts[i]` on in
- * `buffers[bufferOf[i]]`.
- */
+/** Key `i` has `lengths[i]` bytes from `starts[i]` on in `buffers[bufferOf[i]]`. */
 export interface KeyLocations {
   readonly buffers: readonly Uint8Array[]
   readonly bufferOf: Uint32Array
@@ -32,10 +29,7 @@ export interface KeyLocations {
 export class KeySorter {
   private readonly packed: Float64Array
   private readonly before: Uint32Array
-  /**
-   * Groups still to be sorted, three numbers each: from, to, and how many bytes their keys have in
-   * common.
-   */
+  /** Groups still to be sorted, three numbers each: from, to, and the common prefix's length. */
   private readonly groups: number[] = []
 
   /** @param groupMax The most keys that `sort` may be given in one call. */
@@ -155,8 +149,8 @@ export class KeySorter {
 
   /**
    * Orders the keys in `order[from..to)`, which have the same window, ending at `depth`. Keys that
-   * end within the window differ from the others only by trailing zeros. So they come first, by
-   * their lengths, which all differ. The longer keys follow, as a group for the next round.
+   * end within the window differ from the others only by trailing zeros, so they come first,
+   * ordered by length. The longer keys follow, as a group for the next round.
    */
   private orderTies(order: Uint32Array, from: number, to: number, depth: number): void {
     if (to - from < 2) return

@@ -2,12 +2,12 @@ import { invariant } from '@cassiopeia/protocol'
 import { FILTER_PIECE_BYTES } from './filters/filter-pieces'
 
 /**
- * The piece number of a table's top index, or in format 1 of its index with its filter or locator.
- * Blocks are numbered from 0.
+ * A *piece* is a cached part of a table; data blocks are the pieces from 0 on. This number is for
+ * the top index in format 2, and for the index together with the filter or locator in format 1.
  */
 export const META_PIECE = -1
 
-/** The statistic for which an entry counts. */
+/** Says in which memory statistic an entry is counted. */
 export const Purpose = Object.freeze({ block: 0, filter: 1, index: 2 })
 export type Purpose = (typeof Purpose)[keyof typeof Purpose]
 
@@ -15,17 +15,17 @@ export type Purpose = (typeof Purpose)[keyof typeof Purpose]
 export interface CacheOwner {
   /** Called when a piece was evicted: its memory may not be read any more. */
   onEvicted(piece: number): void
-  /** Whether its `META_PIECE` must stay, for example because a running lookup will need it. */
+  /** Whether the table's `META_PIECE` must stay, for example because a running lookup needs it. */
   readonly pinned: boolean
 }
 
-/** A table with an optional structure that is costly to build, such as a prefix filter. */
+/** A table with an *extra*: an optional structure that is costly to build, like a prefix filter. */
 export interface ExtraOwner {
   /** Called when the structure no longer counts against the budget, and must be dropped. */
   forgetExtra(): void
 }
 
-/** Entries are allocated in groups: the frames of one slab, or separate pieces of memory. */
+/** Entries are allocated in groups: either the frames of one slab, or entries with own buffers. */
 const GROUP_ENTRIES = 16
 const GROUP_SHIFT = 4
 const GroupUse = Object.freeze({ none: 0, slab: 1, single: 2, smallSlab: 3 })
@@ -39,23 +39,24 @@ const FRAME_STEP = 64
 const SLABS_MIN = 16
 /** An entry without hits survives at most this many rounds of the clock's hand. */
 const CHANCES_MAX = 3
-/** Top indexes are never evicted while they take at most this share of the first budget. */
+/** Top indexes are never evicted while they take at most this share of the initial budget. */
 const TOP_INDEX_SHARE = 1 / 4
 /** Prefix filters take at most this share of the current budget. */
 const EXTRAS_SHARE = 1 / 2
 const NO_MEMORY = Buffer.alloc(0)
 
 /**
- * The memory that all tables of a store share, with one budget: data blocks, filters, locators and
- * indexes. Evicts entries that were not used recently, by the CLOCK algorithm.
+ * The cache that all tables of a store share, with one budget for data blocks, filters, locators
+ * and indexes. Evicts entries that were not used recently, by the CLOCK algorithm.
  *
- * Blocks of the usual size are copied to frames of slabs, which are reused, so that reads produce
- * no garbage. So are the pieces of format 2; those of filters get slabs with smaller frames. A
- * larger block keeps its own memory. Each table remembers the entries of its pieces, and
- * `onEvicted` tells it when one is reused.
+ * Memory is allocated in *slabs*, which are divided into *frames* of equal size. Blocks of the
+ * usual size are copied to frames, which are reused, so that reads produce no garbage. So are the
+ * pieces of indexes and filters of format 2; filter pieces get slabs with smaller frames. A larger
+ * block keeps its own buffer. Each table remembers the cache entries of its pieces, and `onEvicted`
+ * tells the table when an entry is evicted.
  *
  * The cache exceeds its budget only by what running lookups need, and by top indexes while
- * memtables have taken most of it.
+ * memtables have taken most of the budget.
  */
 export class BlockCache {
   /**
@@ -65,28 +66,22 @@ export class BlockCache {
   blockBytes = 0
   filterBytes = 0
   indexBytes = 0
-  /** The part of `indexBytes` that top indexes take. Their tables keep this number. */
+  /** The part of `indexBytes` that top indexes take. `Table` updates this number. */
   topIndexBytes = 0
   /** Lookups that found their block in the cache, and blocks that were read from files. */
   hits = 0
   reads = 0
-  /**
-   * How many tables were searched for a key, and how many of these searches were false positives of
-   * the filter.
-   */
+  /** How often a table was searched for a key, and how often its filter gave a false positive. */
   lookups = 0
   falsePositives = 0
-  /**
-   * Indexed by entry: its memory, the offset and size of its payload, and how many rounds it may
-   * stay.
-   */
+  /** By entry: its buffer, the offset and size of its payload, and its remaining CLOCK rounds. */
   buffers: Buffer[] = []
   bases = new Uint32Array(0)
   lengths = new Uint32Array(0)
   chances = new Uint8Array(0)
-  /** Indexed by entry: the number of running loads that need it. It is not evicted meanwhile. */
+  /** By entry: the number of running loads that need the entry. It is not evicted meanwhile. */
   pins = new Uint32Array(0)
-  /** Memory for reading frames; not part of the budget. */
+  /** Temporary buffers for reading from files; not part of the budget. */
   readonly scratch: ScratchPool
   private readonly frameBytes: number
   private readonly framesPerSlab: number
@@ -94,7 +89,7 @@ export class BlockCache {
   private owners: (CacheOwner | undefined)[] = []
   private pieces = new Int32Array(0)
   private purposes = new Uint8Array(0)
-  /** Sizes of separate pieces: bytes of a block or an index, and of a filter or locator. */
+  /** For entries outside slabs: the bytes of the block or index, and of the filter or locator. */
   private sizes = new Uint32Array(0)
   private filterSizes = new Uint32Array(0)
   private groups = 0
@@ -104,7 +99,7 @@ export class BlockCache {
   /** Groups that may have free entries, by their use. */
   private readonly withFree: number[][] = [[], [], [], []]
   private hand = 0
-  /** Sizes of the extras, oldest first, and their sum. */
+  /** The size of each extra (see `ExtraOwner`), oldest first, and the sum of these sizes. */
   private readonly extras = new Map<ExtraOwner, number>()
   private extraBytes = 0
 
@@ -179,7 +174,7 @@ export class BlockCache {
     return entry
   }
 
-  /** Adds a copy of a piece of format 2, whose number is below `META_PIECE`. Like `addBlock`. */
+  /** Like `addBlock`, for an index or filter piece of format 2 (numbered below `META_PIECE`). */
   addPiece(
     owner: CacheOwner,
     piece: number,
@@ -194,8 +189,8 @@ export class BlockCache {
   }
 
   /**
-   * Counts a table's filter and index against the budget, and evicts others for them. The owner
-   * keeps their memory.
+   * Charges a table's filter and index to the budget, and evicts other entries to make space. The
+   * owner keeps their memory.
    */
   addMeta(owner: CacheOwner, chances: number, filterBytes: number, indexBytes: number): number {
     this.evictFor(filterBytes + indexBytes)
@@ -213,8 +208,7 @@ export class BlockCache {
   }
 
   /**
-   * Counts the owner's extra against the budget. Other entries do not evict it; a smaller budget
-   * may.
+   * Charges the owner's extra to the budget. Only `resize` can evict it, not other entries.
    *
    * @returns false if there is no room.
    */
@@ -289,7 +283,7 @@ export class BlockCache {
     owner.onEvicted(piece)
   }
 
-  /** Takes a frame of one size. Slabs of the other size are released when they become empty. */
+  /** Takes a free frame from a slab of this `GroupUse`. Empty slabs of the other size are freed. */
   private takeFrame(use: number): number {
     const found = this.takeFree(use)
     if (found !== undefined) return found
@@ -357,10 +351,7 @@ export class BlockCache {
     return group
   }
 
-  /**
-   * Evicts entries until `bytes` more fit, or nothing else can be evicted. Frames are released by
-   * whole slabs.
-   */
+  /** Evicts until `bytes` more fit, or nothing is evictable. Slabs are freed only as a whole. */
   private evictFor(bytes: number): void {
     let steps = this.groups * (CHANCES_MAX + 2)
     for (; steps > 0 && this.bytes + bytes > this.bytesMax; steps -= 1) {
@@ -439,7 +430,7 @@ const KEPT_MAX = 16
 /** A buffer has this many bytes more than a usual payload, for the frame's header. */
 const EXTRA_BYTES = 64
 
-/** Lends buffers for reading frames of the usual size. Larger ones are newly allocated. */
+/** Lends buffers for reading blocks of the usual size. Larger buffers are newly allocated. */
 class ScratchPool {
   private readonly pooledBytes: number
   private readonly kept: Buffer[] = []

@@ -14,19 +14,16 @@ import { sameBytes, sharedBytes } from '../memtable/key-bytes'
  * @see docs/internals/formats/table.md
  */
 const COUNTS_BYTES = 4
-/** A *section* is the cells of one partition in a block. This is its entry in the trailer. */
+/** In this file, a *section* is the cells of one partition in a block. This is its entry's size. */
 const SECTION_BYTES = 6
 
-/** Makes 16 bits from a key's hash. They are independent of the filter's bits: see `filter`. */
+/** Makes 16 bits from a key's hash, independent of the bits that the table's filter uses. */
 export function blockTag(hash: number): number {
   const mixed = Math.imul(hash ^ Math.imul(hash / 0x1_0000_0000, 0x85ebca77), 0x9e3779b1)
   return mixed >>> 16
 }
 
-/**
- * @returns what is wrong with a payload that should have `cells` cells; undefined when
- *   nothing is.
- */
+/** What is wrong with a payload that should have `cells` cells; undefined when nothing is. */
 export function blockFault(
   bytes: Buffer,
   base: number,
@@ -45,11 +42,11 @@ export function blockFault(
 }
 
 /**
- * @returns the offset in `bytes` of the cell with the key `key[from..to)`, or -1. Compares the tags
- *   one by one, and the key only where the tag matches. The order of the cells does not matter,
- *   because keys are unique.
+ * Searches a block for the key `key[from..to)`. Compares the tags one by one, and the key only
+ * where the tag matches. The order of the cells does not matter, because keys are unique.
  *
  * @param tag `blockTag` of the key's hash.
+ * @returns the offset of the cell in `bytes`, or -1.
  */
 export function findInBlock(
   bytes: Buffer,
@@ -179,7 +176,7 @@ export class BlockReader {
     return this.seek(partition, key, 0)
   }
 
-  /** @param orderMin 0 finds a cell at or above the key, 1 only one above it. */
+  /** @param orderMin 0 finds a cell at or above the key, 1 only a cell above it. */
   private seek(partition: number, key: Buffer, orderMin: number): boolean {
     let section = 0
     while (section < this.sections && this.sectionPartition(section) < partition) section += 1
@@ -201,8 +198,8 @@ export class BlockReader {
   }
 
   /**
-   * The first of the cells `[low..high)` for which `seek` would stop; `high` when there is none.
-   * All cells between two that share a prefix with the key share it too, so it is compared once.
+   * Binary search in the cells `[low..high)` for `seek`; returns `high` if no cell qualifies. A
+   * prefix that the key shares with both bounds is shared by all cells between, and is skipped.
    */
   private search(low: number, high: number, key: Buffer, orderMin: number): number {
     const { bytes } = this

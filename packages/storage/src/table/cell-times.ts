@@ -2,7 +2,7 @@
 export interface CellTimes {
   /** The time of the highest stamp. */
   readonly newestMs: number
-  /** The lowest and the highest expiry field that is not 0, whatever the flags; else 0. */
+  /** The lowest and highest nonzero expiry field, whatever the cells' flags; 0 if there is none. */
   readonly earliestExpiryMs: number
   readonly latestExpiryMs: number
 }

@@ -6,7 +6,6 @@ import type { TableDamage } from '../jobs/job'
  * when a thread passes the error on.
  */
 export interface TableCorruption extends CassioError {
-  /** Number of the table. */
   readonly table: number
   /** Offset and size of the damage in the file, in bytes. */
   readonly at: number

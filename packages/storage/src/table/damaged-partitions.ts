@@ -15,10 +15,12 @@ export interface PartitionRange {
 }
 
 /**
- * Finds the partitions that may have cells in damaged pieces of a table. For a block these are the
- * partitions between its separator and the next one; for a piece of the index, those of its
- * section; for a whole index, a top index or a footer, all partitions of the table. Undefined for a
- * filter or an outline, whose damage hides no cell.
+ * For each damaged piece of a table, finds the partitions that may have cells in it:
+ *
+ * - a block: the partitions from its index entry to that of the next block;
+ * - a piece of the index: the partitions of its section;
+ * - a whole index, a top index or a footer: all partitions of the table;
+ * - a filter or an outline: undefined, because its damage hides no cell.
  *
  * @throws the disk's own errors.
  */
@@ -44,10 +46,7 @@ export async function damagedPartitions(
   }
 }
 
-/**
- * The partitions of a damaged range that are still visible in its table: neither merged elsewhere
- * nor dropped.
- */
+/** The partitions of a range that still count in a table: not merged elsewhere, not dropped. */
 export function visiblePartitions(
   { from, to }: PartitionRange,
   after: Position | undefined,

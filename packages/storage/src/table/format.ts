@@ -4,7 +4,9 @@ import type { TableInfo, TableKind } from './table-info'
 
 /**
  * The bytes of a table: a header, frames, and a footer. In format 1 the frames are the data blocks,
- * the filter or locator, and the index. In format 2 they are sections and the top index. Pure.
+ * the filter or locator, and the index. In format 2 the blocks are grouped into *sections*, each
+ * with its own pieces of index and filter, and a *top index* lists the sections. A *locator* is a
+ * hash table that replaces the filter and names each key's block. Pure.
  * @see docs/internals/formats/table.md
  *
  * Header (24 bytes, big-endian):
@@ -73,16 +75,12 @@ export function headerSeed(header: Buffer): number {
   return crc32(header.subarray(0, HEADER_CRC_AT))
 }
 
-/**
- * @returns what is wrong with the header of a table with this seed; undefined when
- *   nothing is.
- */
+/** What is wrong with the header of a table with this seed; undefined when nothing is. */
 export function headerFault(header: Buffer, seed: number): string | undefined {
   const isValid = headerSeed(header) === seed && header.readUInt32BE(HEADER_CRC_AT) === seed
   return isValid ? undefined : 'the header fails its checksum'
 }
 
-/** The fields of a frame's header. */
 export interface FrameFields {
   readonly offset: number
   readonly payloadBytes: number
@@ -103,10 +101,7 @@ export function sealFrame(frame: Buffer, seed: number, fields: FrameFields): voi
   frame.writeUInt32BE(crc32(frame.subarray(4), seed), 0)
 }
 
-/**
- * @returns what is wrong with the whole frame that should lie at `offset`; undefined
- *   when nothing is.
- */
+/** What is wrong with the frame that should lie at `offset`; undefined when nothing is. */
 export function frameFault(
   frame: Buffer,
   seed: number,
@@ -144,7 +139,7 @@ export function frameCells(frame: Buffer, at: number): number {
   return frame.readUInt16BE(at + 14)
 }
 
-/** The kind of the pieces of a filter or locator with this number of probes. */
+/** The block kind of a filter's pieces. `LOCATOR_PROBES` as `probes` marks a locator. */
 export function pieceKind(probes: number): BlockKind {
   return probes === LOCATOR_PROBES ? BlockKind.locator : BlockKind.filter
 }
@@ -157,10 +152,7 @@ function nameOfBlock(kind: BlockKind): string {
   return kind === BlockKind.index ? 'index' : 'block'
 }
 
-/**
- * Offsets and sizes of a table's parts. Together with `TableInfo` this is all that the footer
- * contains.
- */
+/** Offsets and sizes of a table's parts. The footer contains these and the `FooterInfo`. */
 export interface TableLayout {
   readonly version: TableVersion
   /**
@@ -169,7 +161,7 @@ export interface TableLayout {
   readonly seed: number
   /** Offset of the filter or locator. In format 2 it equals `indexAt`. */
   readonly filterAt: number
-  /** Size of its frame; 0 when the table has neither, and in format 2. */
+  /** Size of the filter's or locator's frame; 0 when the table has neither, and in format 2. */
   readonly filterBytes: number
   /** The index; in format 2 the top index. */
   readonly indexAt: number

@@ -4,14 +4,16 @@ import { type CellTimes, TimesSeen } from './cell-times'
 import type { BlockIndex } from './table-index'
 
 /**
- * A piece of the index of format 2: the entries of one section's blocks. Pure. The payload:
+ * A piece of the index of format 2: the entries of one section's blocks. A block's *separator* is a
+ * position above all cells of the previous block and not above the block's own first cell. The
+ * separators' keys are stored as one shared prefix and a rest for each. Pure. The payload:
  *
  *   0  u16  blocks
  *   2  u16  bytes of the prefix that all keys of separators share, except empty ones
  *   4  u8   1 if expiries follow, else 0
  *   5  u32  for each block: its offset in the file; then the end of the last block
  *      u32  for each block: the partition of its separator
- *      u32  for each block: the end of its separator's rest, among all those rests
+ *      u32  for each block: the end offset of its separator's rest, within the rests
  *      u48  for each block: the milliseconds of its highest stamp
  *      u48, u48  for each block, if there are any: its earliest and latest expiry
  *      the prefix
@@ -90,7 +92,7 @@ export class IndexPiece implements BlockIndex {
     const prefixAt = base + fixedBytes(blocks, bytes[base + 4] !== 0)
     const restsAt = prefixAt + shared
     let prefixOrder: number | undefined
-    // Offsets, from which entry i of each list lies at 4 · i.
+    // The starts of two lists of u32, with one entry for each block.
     const partitionsAt = base + HEADER_BYTES + (blocks + 1) * WORD_BYTES
     const endsAt = partitionsAt + blocks * WORD_BYTES
     let low = 0
@@ -117,12 +119,12 @@ export class IndexPiece implements BlockIndex {
   }
 }
 
-/** Reads a u32 below 2^31, with which a search can go on in integer arithmetic. */
+/** Reads a u32 that is below 2^31 as a signed integer, which keeps the search in integer math. */
 function int32(bytes: Buffer, at: number): number {
   return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
 }
 
-/** Compares `bytes[at..end)` with a key: 0 if the key begins with it, positive if it is above. */
+/** Compares `bytes[at..end)` with a key: 0 if they are its prefix, positive if they are above. */
 function compareRange(
   bytes: Buffer,
   at: number,
@@ -146,9 +148,9 @@ export class IndexPieceBuilder {
   private readonly offsets = new NumberList()
   private readonly partitions = new NumberList()
   private readonly keyEnds = new NumberList()
-  /** Three numbers for each block. */
+  /** Three numbers for each block: the fields of its `CellTimes`. */
   private readonly blockTimes = new NumberList()
-  /** All keys, of which `filled` are not empty. These share their first `shared` bytes. */
+  /** All separator keys. `filled` of them are not empty, and those share `shared` leading bytes. */
   private keys = Buffer.allocUnsafeSlow(1024)
   private keyBytes = 0
   private filled = 0
@@ -225,7 +227,7 @@ export class IndexPieceBuilder {
     this.shared = 0
   }
 
-  /** `shared` after a key was added. It leaves at least one byte of each key for its rest. */
+  /** The value of `shared` once this key is added. Each key keeps at least one byte as its rest. */
   private sharedWith(key: Buffer, from: number, to: number): number {
     if (to === from) return this.shared
     if (this.filled === 0) return to - from - 1
@@ -236,7 +238,7 @@ export class IndexPieceBuilder {
   }
 }
 
-/** Quicker than `Buffer.copy` for the few bytes of a separator. @returns their number. */
+/** Quicker than `Buffer.copy` for the few bytes of a separator. Returns the number of bytes. */
 function copyBytes(source: Buffer, from: number, to: number, target: Buffer, at: number): number {
   for (let i = 0; from + i < to; i += 1) target[at + i] = source[from + i]!
   return to - from

@@ -40,13 +40,13 @@ export function droppedShare(table: {
   return hidden.length / (info.last.partition - first + 1)
 }
 
-/** The share of a table with a purged keyspace. 1 would mean that it has no visible cell. */
+/** The estimate for a table that had a whole keyspace dropped. 1 would mean no visible cell. */
 export const PURGED_SHARE = 0.99
 
 /**
  * Estimates the dropped share of a table's bytes. Partitions are of similar size only within a
- * keyspace. If the table spans several, any of them may have nearly all bytes, so the one with the
- * highest share counts.
+ * keyspace, which has `blockSize` of them. If the table spans several keyspaces, any one may have
+ * nearly all the bytes, so the keyspace with the highest dropped share decides.
  */
 export function droppedBytesShare(
   table: Parameters<typeof droppedShare>[0],

@@ -4,10 +4,7 @@ export interface Position {
   readonly key: Buffer
 }
 
-/**
- * @returns a negative number, 0 or a positive number when `a` comes before, is equal to, or comes
- *   after `b`.
- */
+/** Negative, 0 or positive when `a` comes before, is equal to, or comes after `b`. */
 export function comparePositions(a: Position, b: Position): number {
   return a.partition - b.partition || Buffer.compare(a.key, b.key)
 }

@@ -8,9 +8,8 @@ const NO_MEMORY = Buffer.alloc(0)
 export type ReadAheadGrowth = 'doubling' | 'full'
 
 /**
- * The read-ahead memory of a table's cursor, and how much the next read takes. Cursors that are
- * used one after the other share it, and each continues where the one before ended. Only one may
- * use it at a time.
+ * The read-ahead memory of a table cursor, and the size of its next read. Cursors over consecutive
+ * tables share this object, so the size keeps growing. Only one cursor may use it at a time.
  */
 export class ReadAhead {
   private memory: Buffer = NO_MEMORY
@@ -46,7 +45,6 @@ export class ReadAhead {
     return this.memory.subarray(0, bytes)
   }
 
-  /** Releases the memory. */
   free(): void {
     this.memory = NO_MEMORY
   }

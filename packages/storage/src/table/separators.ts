@@ -1,12 +1,13 @@
 import { headOf } from '../memtable/key-bytes'
 
 /**
- * The separators of a table's blocks, prepared for binary search. Pure.
+ * The separators of a table's blocks, prepared for binary search. A block's separator is its entry
+ * in the index: a position between the previous block's last cell and its own first cell. Pure.
  *
- * The separators of one partition form a range. Their keys mostly share a long prefix, so a search
- * compares the key with that prefix only once. After that it compares numbers: each separator has a
- * *head*, the 4 bytes after the prefix, padded with zeros. Only where heads are equal does it
- * compare bytes.
+ * The separators of one partition form a *range*. Their keys mostly share a long prefix, so a
+ * search compares the key with that prefix only once. After that it compares numbers: each
+ * separator has a *head*, the 4 bytes after the prefix, padded with zeros. Only where heads are
+ * equal does it compare bytes.
  */
 export class Separators {
   /** The head of each separator. */
@@ -50,8 +51,7 @@ export class Separators {
   }
 
   /**
-   * The last separator at or below (partition, `key[from..to)`); -1 when the first one's partition
-   * is above.
+   * The last separator at or below (partition, `key[from..to)`); -1 if all are in later partitions.
    */
   find(partition: number, key: Buffer, from: number, to: number): number {
     const range = this.rangeOf(partition)
@@ -104,8 +104,7 @@ export class Separators {
   }
 
   /**
-   * Negative, 0 or positive when the key is below, among or above the keys with the prefix of
-   * separator `last`.
+   * Compares the key with the first `shared` bytes of separator `last`; 0 if it begins with them.
    */
   private compareToShared(
     last: number,
@@ -124,10 +123,7 @@ export class Separators {
     return length - shared
   }
 
-  /**
-   * Whether the separator is above the key, comparing only what follows the shared prefix:
-   * `key[rest..to)`.
-   */
+  /** Whether the separator is above the key. Compares only `key[rest..to)`, after the prefix. */
   private isAbove(
     separator: number,
     shared: number,

@@ -46,8 +46,8 @@ export class TableCursor implements CellCursor {
   private readonly hidden: PartitionSet | undefined
 
   /**
-   * @param ref The cursor skips its cells up to and including `after`, and those of partitions in
-   *   `hidden`. In format 2 it does not read blocks without a stamp above `aboveMs`.
+   * @param ref The cursor skips cells up to and including `ref.after`, and cells of the dropped
+   * partitions in `ref.hidden`. In format 2 it skips blocks with no stamp above `ref.aboveMs`.
    * @param readAhead Must not be used by others until the cursor is closed.
    */
   constructor(
@@ -81,7 +81,7 @@ export class TableCursor implements CellCursor {
   }
 
   async load(): Promise<void> {
-    // Otherwise the cursor has reached a hidden partition, which `leaveHidden` skips.
+    // If the cursor stopped at a hidden partition, not at a block's end, `leaveHidden` moves on.
     if (!this.isHidden) await this.loadFrom(this.block + 1)
     await this.leaveHidden()
   }
@@ -97,8 +97,7 @@ export class TableCursor implements CellCursor {
   }
 
   /**
-   * Whether the current cell belongs to a hidden partition. Only `load` or `seek` moves on from
-   * there.
+   * Whether the current cell is in a hidden partition. Only `load` or `seek` moves on from there.
    */
   private get isHidden(): boolean {
     return !this.ended && this.hidden?.has(this.reader.partition) === true
@@ -109,7 +108,7 @@ export class TableCursor implements CellCursor {
     while (this.isHidden) await this.seekCell({ partition: this.reader.partition, key: NO_KEY })
   }
 
-  /** The position after which the first visible cell may come, but not before `from`. */
+  /** Returns `from`, or the start of the next visible partition if `from` is in a hidden one. */
   private pastHidden(from: Position | undefined): Position | undefined {
     const { hidden, ref } = this
     let partition = Math.max(from?.partition ?? 0, ref.info.first.partition)
@@ -130,13 +129,12 @@ export class TableCursor implements CellCursor {
     const block = Math.max(0, index.find(partition, key, 0, key.length))
     if (this.isOld(block)) return this.loadFrom(block + 1)
     if (block < this.chunkFrom || block >= this.chunkTo) {
-      // Not before the first read, which may continue that of another cursor.
+      // Keep the read-ahead size for the first read, which may continue another cursor's walk.
       if (this.chunkTo > 0) this.readAhead.restart()
       await this.readChunk(block)
     }
     this.enter(block)
-    // According to the separators, the first cell above is in this block or is the first one of the
-    // next block.
+    // By the index, the first cell above `from` is in this block or begins the next block.
     if (from !== undefined && !this.reader.seekAbove(partition, key) && !this.enterNext()) {
       await this.loadFrom(block + 1)
     }

@@ -108,7 +108,7 @@ export async function readFrame(file: DiskFile, at: number, bytes: number): Prom
   return frame
 }
 
-/** Verifies the frame of a filter or locator. @returns that, or what is wrong with it. */
+/** Verifies and decodes the frame of a filter or locator. A string says what is wrong with it. */
 export function openFilter(frame: Buffer, layout: TableLayout): KeyFilter | KeyLocator | string {
   const { seed, filterAt } = layout
   if (frameKind(frame, 0) === BlockKind.locator) {

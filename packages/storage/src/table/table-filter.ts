@@ -11,15 +11,15 @@ import { Hashed, type TopIndex } from './top-index'
 
 /**
  * The filter of a data table, for a job that looks up many keys in rising order. In format 2 it
- * holds the pieces of one section at a time. Where a filter is missing or damaged, the table may
- * hold any key. Errors are the disk's own.
+ * holds the filter pieces of one section of the table at a time. Where the filter is missing or
+ * damaged, `has` returns true. Methods throw only the disk's own errors.
  */
 export class TableFilter {
   /** The position from which on `reach` must be called again; undefined: never. */
   until: Position | undefined
   private whole: KeyFilter | undefined
   private top: TopIndex | undefined
-  /** The frames of the section's pieces; undefined for a damaged one. */
+  /** The frames of the current section's filter pieces; undefined where a piece is damaged. */
   private frames: (Buffer | undefined)[] = []
   private probes = 0
 
@@ -29,7 +29,7 @@ export class TableFilter {
     private readonly info: TableInfo,
   ) {}
 
-  /** Loads what `has` needs for keys from a position on. The file is open only meanwhile. */
+  /** Loads what `has` needs for keys from `position` on. The file is open only during the call. */
   async reach(position: Position): Promise<void> {
     const { disk, path, info } = this
     this.until = undefined

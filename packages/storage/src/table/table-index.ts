@@ -5,7 +5,7 @@ import { Separators } from './separators'
 
 /** The entries of consecutive blocks: the index of format 1, or a piece of format 2. */
 export interface BlockIndex {
-  /** It has the blocks from `firstBlock` to below `endBlock`. */
+  /** The index covers the blocks from `firstBlock` to below `endBlock`. */
   readonly firstBlock: number
   readonly endBlock: number
   /** Offset of the block's frame; for `endBlock`, the end of the last frame. */
@@ -32,9 +32,9 @@ export interface BlockIndex {
  *      the keys of the separators
  *      the first cell's position, then the last one's: u32 partition, u16 key length, key
  *
- * The first separator has an empty key, and so has the first one of each partition that begins with
- * a block. A loaded payload is used without a copy: its numbers are converted to the host's byte
- * order in place. `Separators` adds what searches need.
+ * The separator's key is empty for the first block, and for each block that begins a new partition.
+ * A loaded payload is used without a copy: its numbers are converted to the host's byte order in
+ * place. `Separators` adds what searches need.
  */
 const INDEX_HEADER_BYTES = 8
 const POSITION_HEADER_BYTES = 6
@@ -86,17 +86,14 @@ export class TableIndex implements BlockIndex {
     return this.separators.bytes
   }
 
-  /** Offset of the block's frame; for `blocks`, the end of the last frame. */
   offset(block: number): number {
     return this.offsets[block]!
   }
 
-  /** Size of the block's frame. */
   frameBytes(block: number): number {
     return this.offsets[block + 1]! - this.offsets[block]!
   }
 
-  /** The partition of the block's first cell. */
   partitionOf(block: number): number {
     return this.partitions[block]!
   }
@@ -105,10 +102,7 @@ export class TableIndex implements BlockIndex {
     return { partition: this.partitions[block]!, key: this.separators.keyOf(block) }
   }
 
-  /**
-   * The only block that may hold (partition, key); -1 when the partition is below the table's first
-   * one.
-   */
+  /** The only block that may hold (partition, key); -1 if the table begins in a later partition. */
   find(partition: number, key: Buffer, from: number, to: number): number {
     return this.separators.find(partition, key, from, to)
   }

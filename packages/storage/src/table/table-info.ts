@@ -3,14 +3,14 @@ import type { ValueFileId } from '../values/value-file-id'
 import type { BeginningRule } from './filters/beginnings'
 import type { Position } from './position'
 
-/** The contents of a table: cells with values, or the tombstones of the delete log. */
+/** A data table holds cells with values. A delete table holds only tombstones. */
 export const TableKind = Object.freeze({ data: 1, tombstones: 2 })
 export type TableKind = (typeof TableKind)[keyof typeof TableKind]
 
 /** The part of a value file that a table needs. */
 export interface ValueUse {
   readonly file: ValueFileId
-  /** Bytes of whole cells. */
+  /** The total size of the table's cells in that file, headers and keys included. */
   readonly bytes: number
 }
 
@@ -35,12 +35,9 @@ export interface TableInfo {
   /** 16 bytes each. */
   readonly minStamp: Buffer
   readonly maxStamp: Buffer
-  /**
-   * Wall-clock milliseconds from which at least half of the table's cells have expired; 0 for
-   * never.
-   */
+  /** The wall-clock time at which half of the table's cells have expired; 0 for never. */
   readonly halfExpiredMs: number
-  /** The value files with values of its cells, in rising order; absent when there are none. */
+  /** The value files to which the table refers, in rising order; absent when there are none. */
   readonly values?: readonly ValueUse[] | undefined
   /** The CRC in its footer, which identifies the file. */
   readonly footerCrc: number
@@ -57,7 +54,7 @@ export function storedBytes({ bytes, values }: Pick<TableInfo, 'bytes' | 'values
   return bytes + sum
 }
 
-/** A table may refer to thousands of value files, and its size is needed for each decision. */
+/** Caches the sums: a table may refer to thousands of value files, and its size is needed often. */
 const valueSums = new WeakMap<readonly ValueUse[], number>()
 
 /** About the size that the file would have without compression. Never less than `bytes`. */
@@ -80,7 +77,7 @@ export interface TableSettings {
   readonly tableBytes: number
   /** Absent for format 1, which ignores the next two fields. */
   readonly format?: 2 | undefined
-  /** The rules for outlines. Default: none, and no outlines. */
+  /** Which key prefixes go into outlines (see `filters/outline`). Default: no outlines. */
   readonly beginnings?: readonly BeginningRule[] | undefined
   /** The size of the pieces of index and outlines. Default `blockBytes`. */
   readonly pieceBytes?: number | undefined

@@ -14,10 +14,10 @@ export interface LoadWaiter {
   onLoaded(error: Error | undefined): void
 }
 
-/** The table to which the pieces belong. */
+/** What `TablePieces` needs from its `Table`. */
 export interface PieceSource {
   readonly source: { readonly file: DiskFile; readonly seed: number }
-  /** Whether its `META_PIECE` stays in memory even when no load needs it. */
+  /** Whether the table's `META_PIECE` stays in memory even when no load needs it. */
   readonly keepsMeta: boolean
   /** Takes the frames of `META_PIECE`, of which `filled` bytes were read. */
   takeMeta(frames: Buffer, filled: number): void
@@ -34,32 +34,33 @@ interface Wanted {
   readonly kind: BlockKind
   readonly at: number
   readonly bytes: number
-  /** Cache entries that the search has passed, and will need again; or `NO_ENTRY`. */
+  /** Cache entries that the search has used and will need again after the load; or `NO_ENTRY`. */
   readonly filterEntry: number
   readonly indexEntry: number
 }
 
-/** The number of a piece of format 2 in the cache. Blocks have their own numbers, from 0 on. */
+/** The cache's number for the index or filter piece at `offset`. Negative, unlike a block's. */
 export function pieceAt(offset: number): number {
   // Each frame is longer than 16 bytes, so no two get the same number.
   return META_PIECE - 1 - (offset >>> 4)
 }
 
 /**
- * The blocks and other pieces of one table that are in the cache, and the loads of missing ones.
+ * Tracks which pieces of one table (blocks, and parts of its index and filters) are in the cache,
+ * and loads the missing pieces.
  *
- * A search begins again after each load. It always ends, however small the cache is, because a load
- * pins all pieces that the search has passed until the search has been repeated.
+ * A search starts over after each load. It always ends, however small the cache is: a load pins all
+ * pieces that the search has used so far, until the search has been repeated.
  */
 export class TablePieces implements CacheOwner {
-  /** The cache entry of each piece. It takes memory only for pieces that are cached. */
+  /** The cache entry of each cached piece. A map, so that uncached pieces cost no memory. */
   private readonly entries = new Map<number, number>()
   private readonly loads = new Map<number, LoadWaiter[]>()
   private loading = 0
   private wanted: Wanted | undefined
   private readonly opened = new OpenedBlock()
 
-  /** @param firstChances The rounds for which a block stays in the cache if it gets no hit. */
+  /** @param firstChances The eviction rounds that a new block survives if it gets no hit. */
   constructor(
     private readonly table: PieceSource,
     private readonly cache: BlockCache,
@@ -155,7 +156,7 @@ export class TablePieces implements CacheOwner {
     if (indexEntry !== NO_ENTRY) pins[indexEntry]! += change
   }
 
-  /** `META_PIECE` stays in the memory into which it is read. */
+  /** `META_PIECE` gets a buffer of its own, because the table keeps using that buffer. */
   private bufferFor({ piece, bytes }: Wanted): Buffer {
     return piece === META_PIECE ? Buffer.allocUnsafeSlow(bytes) : this.cache.scratch.take(bytes)
   }
@@ -193,7 +194,7 @@ export class TablePieces implements CacheOwner {
     if (fault !== undefined) return fault
     const purpose = kind === BlockKind.index ? Purpose.index : Purpose.filter
     const payload = frame.subarray(FRAME_HEADER_BYTES)
-    // It serves the keys of many blocks, so it begins with one more round than a block.
+    // Such a piece serves many blocks, so it survives one more eviction round than a block.
     this.entries.set(
       piece,
       this.cache.addPiece(this, piece, this.firstChances + 1, payload, purpose),

@@ -28,7 +28,7 @@ export class TableSections {
     this.top = meta instanceof TopIndex ? meta : undefined
   }
 
-  /** Reads the index, or the top index. @returns a text when something is wrong with that. */
+  /** Reads the index, or the top index. Returns a description instead if that is damaged. */
   static async open(file: DiskFile, layout: TableLayout): Promise<TableSections | string> {
     const meta =
       layout.version === 1
@@ -53,7 +53,7 @@ export class TableSections {
     return { at: top.indexAt(section), bytes: top.indexBytes(section) }
   }
 
-  /** @returns the index of a section's blocks, or what is wrong with `indexFrame`. */
+  /** @returns the index of a section's blocks, or a description of the damage in that index. */
   async read(section: number): Promise<BlockIndex | string> {
     const { meta } = this
     if (!(meta instanceof TopIndex)) return meta

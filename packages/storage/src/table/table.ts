@@ -31,9 +31,9 @@ export const Find = Object.freeze({
 })
 
 /**
- * The most rounds that pieces stay in the cache without a hit; those of the delete log stay one
- * more. A block gains a round with each hit, so blocks that were read once are evicted before
- * frequently read ones.
+ * The most eviction rounds that a piece survives in the cache without a hit; pieces of delete
+ * tables survive one more. A block gains a round with each hit, so blocks that were read once are
+ * evicted before frequently read blocks.
  */
 const CHANCES = 2
 
@@ -44,19 +44,20 @@ const CHANCES = 2
  *   format 1:  filter or locator with the index, as a whole → block
  *   format 2:  top index → piece of the filter or locator → piece of the index → block
  *
- * Damage has limited effects. A block hides its own cells, and a piece of the index those of its
- * section. A filter, locator or outline hides none. The index of format 1, the top index or the
- * footer hide the whole table. Each damaged piece is reported once and not read again.
+ * Format 2 groups the blocks into *sections*, each with its own pieces of index and filter; the
+ * *top index* lists the sections. A *locator* is the hash table that delete tables have instead of
+ * a Bloom filter. An *outline* is a Bloom filter of key prefixes, for scans.
+ *
+ * A damaged block loses only its own cells, and a damaged index piece the cells of its section. A
+ * damaged filter, locator or outline loses none. Damage to the index of format 1, the top index or
+ * the footer loses the whole table. Each damaged piece is reported once and not read again.
  *
  * `writer/` makes tables, and `filters/` has the structures that rule out keys without a read.
  */
 export class Table implements PieceSource {
   /** Only in format 1: built once range scans have often searched this table. */
   prefixFilter: PrefixFilter | undefined
-  /**
-   * The buffer with the cell that `find` has found: valid until the next call into any table or the
-   * cache.
-   */
+  /** The buffer with the cell that `find` found. Valid until any table or the cache is called. */
   block: Buffer = Buffer.alloc(0)
   private file: DiskFile | undefined
   private layout: TableLayout | undefined
@@ -159,7 +160,7 @@ export class Table implements PieceSource {
   }
 
   /**
-   * The index of format 1 or the top index, for scans. It stays valid when it is evicted.
+   * The index of format 1 or the top index, for scans. The object stays valid after eviction.
    * @returns undefined when `loadSync` or `load` must load it first.
    * @throws CassioError CASSIO_CORRUPT when the whole table is damaged.
    */
@@ -170,8 +171,8 @@ export class Table implements PieceSource {
   }
 
   /**
-   * The payload of a section's piece of the index. Valid until the next call into any table or the
-   * cache. Otherwise like `cachedIndex`.
+   * The payload of a section's index piece, valid until the next call into any table or the cache.
+   * Returns undefined and throws as `cachedIndex` does.
    */
   cachedIndexPiece(top: TopIndex, section: number): Buffer | undefined {
     const entry = this.scannedIndexEntry(top, section)
@@ -181,8 +182,8 @@ export class Table implements PieceSource {
   }
 
   /**
-   * Asks the outline of a section, which must have one, for an `outlineHash`.
-   * @returns 0 when it may have the hash or is damaged; `Find.absent`; or `Find.load`.
+   * Looks up an `outlineHash` in the outline of a section, which must have an outline.
+   * @returns 0 when the outline may have the hash or is damaged; `Find.absent`; or `Find.load`.
    */
   findInOutline(top: TopIndex, section: number, mixed: number): number {
     const entry = this.hashedEntry(top, section, Hashed.outline, mixed)
@@ -207,14 +208,14 @@ export class Table implements PieceSource {
   /**
    * The cache entry of a block, for scans. Valid until the next call into any table or the cache.
    *
-   * @param index One with the block's entry, if the caller has it.
+   * @param index An index that describes the block, if the caller has one.
    * @returns -1 when something must be loaded first, by `loadSync` or `load`; then call again.
    * @throws CassioError CASSIO_CORRUPT when the block is damaged.
    */
   cachedBlock(block: number, index?: BlockIndex): number {
     const entry = this.pieces.entryOf(block)
     if (entry !== NO_ENTRY) {
-      // Scans bring their index. They must not make their blocks look popular.
+      // Only long scans pass `index`. Their hits must not make a block look popular.
       if (index === undefined) this.addChance(entry)
       return entry
     }
@@ -226,10 +227,7 @@ export class Table implements PieceSource {
     return NO_ENTRY
   }
 
-  /**
-   * Copies a block into the cache, after it was read without the cache. The block must have been
-   * verified.
-   */
+  /** Copies a block that was read without the cache into the cache. It must have been verified. */
   keepBlock(block: number, opened: OpenedBlock): void {
     this.pieces.keepBlock(block, opened, false)
   }
@@ -238,7 +236,7 @@ export class Table implements PieceSource {
     return this.cache.hasRoomForExtra(prefixFilterBytes(this.info.cells))
   }
 
-  /** Does nothing if the cache has no room for it. */
+  /** Keeps the prefix filter, unless the cache has no room for it. */
   keepPrefixFilter(prefixFilter: PrefixFilter): void {
     if (this.cache.addExtra(this, prefixFilter.bytes)) this.prefixFilter = prefixFilter
   }
@@ -264,8 +262,8 @@ export class Table implements PieceSource {
   }
 
   /**
-   * Ends one use, by `retain` or by the constructor. The last one closes the file and removes all
-   * pieces from the cache.
+   * Drops a reference taken by `retain` or by the constructor. The last release closes the file and
+   * removes all pieces from the cache.
    */
   release(): void {
     this.users -= 1
@@ -397,7 +395,7 @@ export class Table implements PieceSource {
     return this.findInEntry(entry, filter !== NO_ENTRY, hash, key, from, to)
   }
 
-  /** Searches a cached block. @param isFiltered Whether a filter or locator was asked. */
+  /** Searches a cached block. `isFiltered`: whether a filter or locator has let the key pass. */
   private findInEntry(
     entry: number,
     isFiltered: boolean,
@@ -417,12 +415,12 @@ export class Table implements PieceSource {
   }
 
   /**
-   * Reads the cell that the locator names, if its block is loaded.
-   * @returns its offset if it has the key.
+   * Reads the cell that the locator names, if its block is cached.
+   * @returns the cell's offset if it has the key.
    *
-   * Otherwise `find` goes on with the index. So only the key determines which block `find` loads.
-   * If `find` loaded the locator's block first and then another one, each could evict the other in
-   * a small cache, for ever.
+   * Otherwise `find` goes on with the index, so only the key determines which block `find` loads.
+   * If `find` loaded the locator's block first and then the index's block, the two could evict each
+   * other for ever in a small cache.
    */
   private findLocated(
     firstBlock: number,
@@ -444,7 +442,7 @@ export class Table implements PieceSource {
     return at
   }
 
-  /** The cache entry of the piece that a hash chooses, or one of `Find`: absent without pieces. */
+  /** The cache entry of a hash's filter or outline piece, or a `Find` code (absent if none). */
   private hashedEntry(top: TopIndex, section: number, part: Hashed, mixed: number): number {
     const pieces = top.pieces(section, part)
     if (pieces === 0) return Find.absent
@@ -470,7 +468,7 @@ export class Table implements PieceSource {
     return entry
   }
 
-  /** The index with a block's entry; undefined when something must be loaded first. */
+  /** The index that describes `block`; undefined when something must be loaded first. */
   private indexOf(block: number): BlockIndex | undefined {
     this.cachedIndex()
     const { top } = this
@@ -490,7 +488,7 @@ export class Table implements PieceSource {
     return bloomHas(buffers[entry]!, bases[entry]!, lengths[entry]!, probes, mixed)
   }
 
-  /** The cache entry of the piece at an offset, which gets all its chances again; or `NO_ENTRY`. */
+  /** The cache entry of the piece at an offset, or `NO_ENTRY`. Marks the piece as recently used. */
   private touch(at: number): number {
     const entry = this.pieces.entryOf(pieceAt(at))
     if (entry !== NO_ENTRY) this.cache.chances[entry] = this.chances

@@ -7,8 +7,9 @@ import { TableIndex, TableIndexBuilder } from './table-index'
 
 /**
  * The top index of format 2, with one entry for each section. A *section* is some consecutive
- * blocks, followed by their piece of the index, the pieces of their filter or locator, and those of
- * their outline. Pure. The payload:
+ * blocks, followed by their piece of the index, the pieces of their filter or locator, and the
+ * pieces of their outline (a Bloom filter of key prefixes, which are called *beginnings*). Pure.
+ * The payload:
  *
  *   0  u32  size of the next field
  *   4  an index as in format 1, with the offset and the separator of each section
@@ -43,7 +44,7 @@ export type Hashed = (typeof Hashed)[keyof typeof Hashed]
 
 export class TopIndex {
   private constructor(
-    /** Its "blocks" are the sections. */
+    /** An index in which each "block" stands for a whole section. */
     readonly sections: TableIndex,
     private readonly records: DataView,
     readonly lowestKey: Buffer,
@@ -67,7 +68,7 @@ export class TopIndex {
       new DataView(payload.buffer, payload.byteOffset + recordsAt, lowestAt - recordsAt),
       payload.subarray(lowestAt + 2, highestAt),
       payload.subarray(highestAt + 2, rulesAt),
-      // Without rules no prefix has beginnings, so outlines by unknown rules are not used.
+      // Unknown rules become no rules. Then no prefix has beginnings, and outlines are not used.
       decodeRules(payload.subarray(rulesAt)) ?? [],
     )
   }
@@ -97,7 +98,7 @@ export class TopIndex {
     return this.records.getUint32(section * RECORD_BYTES + 4)
   }
 
-  /** Size of that piece's frame. */
+  /** Size of the frame of the section's index piece. */
   indexBytes(section: number): number {
     return this.records.getUint32(section * RECORD_BYTES + 8)
   }
@@ -142,7 +143,6 @@ export class TopIndex {
   }
 }
 
-/** The fields of a section's record. */
 export interface SectionRecord {
   readonly firstBlock: number
   readonly indexAt: number
@@ -166,7 +166,7 @@ export interface TableBounds {
 
 /** Builds the top index while its table is written. */
 export class TopIndexBuilder {
-  /** Gets the offset and the separator of each section when that begins. */
+  /** The writer adds the offset and the separator of each section here, when the section begins. */
   readonly sections: TableIndexBuilder = new TableIndexBuilder()
   private readonly records: Buffer[] = []
 

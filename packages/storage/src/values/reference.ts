@@ -21,8 +21,8 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * A reference stands in a table for a cell with a large value. It has the cell's header and key,
- * and then, instead of the rest, the location of the whole cell. Pure.
+ * A reference stands in a table for a cell whose large value lies in a value file. It has the
+ * cell's header and key, and then, instead of the value, the location of the whole cell. Pure.
  * @see docs/internals/formats/table.md
  *
  *   0  u48  the file: `ValueFileId`
@@ -31,7 +31,7 @@ import {
  *  14  u32  CRC-32 of the cell
  */
 export const REFERENCE_BYTES = 18
-/** The flag of a reference. It only exists in tables. */
+/** The cell flag that marks a reference. Only cells from tables can have it. */
 const REFERENCE_FLAG = 128
 
 /** The location of a cell in a value file, and its checksum. */
@@ -48,10 +48,10 @@ export function valueBytesOf(cell: Buffer, at: number): number {
 }
 
 /**
- * Whether the value of a whole cell may be stored in a value file. It may not when the client gave
- * the stamp: two cells may then have the same stamp, and their values decide which one wins.
+ * Whether a cell's value may be stored in a value file. It may not when the client gave the stamp:
+ * two cells may then have the same stamp, and their values decide which cell wins.
  *
- * @param bytesMin The smallest such value; 0: none.
+ * @param bytesMin The size from which values go to value files; 0: never.
  */
 export function isSeparable(cell: Buffer, at: number, bytesMin: number): boolean {
   return (
@@ -66,10 +66,10 @@ export function isReference(cell: Buffer, at: number): boolean {
 }
 
 /**
- * Like `reconcile`, for cells that may be references, whose bytes say nothing about their values.
- * If a client writes a value with the same stamp as a reference, that is a repeat of the same
- * write. The repeat wins unless the reference has a SERIAL record, just as it would against the
- * whole cell.
+ * Like `reconcile`, for cells that may be references, whose values cannot be compared. A value with
+ * a client-given stamp that equals a reference's stamp is a repeat of the same write. The repeat
+ * wins unless the reference has a SERIAL record (from an atomic operation), just as it would
+ * against the whole cell.
  */
 export function reconcileStored(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
   const byStamp = compareStamps(a, aAt + CELL_STAMP_AT, b, bAt + CELL_STAMP_AT)
@@ -95,10 +95,10 @@ export function locationOf(reference: Buffer, at: number): CellLocation {
 }
 
 /**
- * Writes a reference to the beginning of `target`, which must have `REFERENCE_BYTES` more than
- * header and key.
+ * Writes a reference at the start of `target`, which must have space for the header, the key and
+ * `REFERENCE_BYTES`.
  * @param cell The cell or its reference; only header and key are used.
- * @returns the size.
+ * @returns the size of the reference.
  */
 export function writeReference(
   target: Buffer,
@@ -129,10 +129,7 @@ export function storedCellFault(cell: Buffer, at: number, end: number): string |
   return isValid ? undefined : 'the reference to a value has the wrong size'
 }
 
-/**
- * @returns what is wrong with the bytes that were read from a location; undefined when
- *   nothing is.
- */
+/** What is wrong with the bytes that were read from a location; undefined when nothing is. */
 export function locationFault(
   bytes: Buffer,
   filled: number,

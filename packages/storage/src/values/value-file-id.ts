@@ -1,9 +1,9 @@
 import { segmentName, valueFileName } from '../file-names'
 
 /**
- * Names a file that holds large values: either a segment of the commit log that was kept for its
- * values, or a value file that a merge has written. A segment has twice its number, a written file
- * twice its number plus one.
+ * Identifies a file that holds large values: either a segment of the commit log that was kept for
+ * its values, or a value file that a merge has written. The id of a segment is twice its number;
+ * the id of a written file is twice its number plus one.
  */
 export type ValueFileId = number
 

@@ -37,10 +37,7 @@ export const MISSING = 'the value file is missing'
 /** Bounds the open files: a large store has more value files than a process may open. */
 const OPEN_MAX = 64
 
-/**
- * Opens value files when they are needed, and closes those that were opened first when there are
- * too many.
- */
+/** Opens value files on demand. When too many are open, closes the file that was opened first. */
 export class OpenFiles {
   private readonly files = new Map<ValueFileId, DiskFile>()
 

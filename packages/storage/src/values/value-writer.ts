@@ -7,8 +7,8 @@ import type { CellLocation } from './reference'
 import { type ValueFileId, writtenFile } from './value-file-id'
 
 /**
- * Writes a value file in a merge: a header, then whole cells one after the other. Tables have the
- * location and the checksum of each.
+ * Writes a value file in a merge: a header, then whole cells one after the other. The references in
+ * tables hold each cell's location and checksum.
  * @see docs/internals/formats/values.md
  *
  *   0  4 B  magic 'CVAL'

@@ -25,7 +25,7 @@ export interface TransferClient extends KeyReader {
   clusterMap(): Pick<ClusterMap, 'clusterId' | 'partitionBits'>
 }
 
-/** The part of `CassioClient` that copies of files need. */
+/** The part of `CassioClient` that file transfers need. */
 export interface FilesClient {
   readonly files: Pick<ClientFiles, 'put' | 'get' | 'info'>
 }

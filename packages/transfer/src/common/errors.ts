@@ -1,6 +1,6 @@
 import { CassioError } from '@cassiopeia/protocol'
 
-/** Adds advice to an error of the system about a file. */
+/** Wraps a file system error in a CassioError with advice. Other errors pass unchanged. */
 export function fileError(path: string, error: unknown, advice: string): unknown {
   const { code, message } = error as NodeJS.ErrnoException
   if (code === undefined || error instanceof CassioError) return error

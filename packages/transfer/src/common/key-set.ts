@@ -3,8 +3,8 @@ import { crc32, encodeText, keyHash } from '@cassiopeia/protocol'
 const START_SLOTS = 1 << 16
 
 /**
- * A set of keys that needs about 16 bytes for each. It stores two hashes of the key, 53 bits in
- * all. With a billion keys, one lookup in ten million wrongly finds a key that was never added.
+ * A set of keys that takes about 16 bytes per key, because it stores only a 53-bit fingerprint.
+ * With a billion keys, one lookup in ten million is a false positive.
  */
 export class KeySet {
   private slots = new Float64Array(START_SLOTS)
@@ -14,13 +14,13 @@ export class KeySet {
     return this.count
   }
 
-  /** @returns the key's hash, for `addFingerprint`; undefined if the key was already there. */
+  /** @returns the key's fingerprint; undefined if the key was already in the set. */
   add(key: string | Buffer): number | undefined {
     const fingerprint = fingerprintOf(key)
     return this.addFingerprint(fingerprint) ? fingerprint : undefined
   }
 
-  /** Adds a key by the hash that `add` returned. @returns whether it was missing. */
+  /** Adds a fingerprint that `add` returned. @returns whether it was new. */
   addFingerprint(fingerprint: number): boolean {
     if (this.count * 2 >= this.slots.length) this.grow()
     const at = this.find(fingerprint)

@@ -10,10 +10,9 @@ const CHUNK_BYTES = 256 * 1024
 const GZIP = Buffer.from([0x1f, 0x8b])
 const ZSTD = Buffer.from([0x28, 0xb5, 0x2f, 0xfd])
 const ZIP = Buffer.from('PK\u0003\u0004', 'latin1')
-/** Office files from before 2007. */
+/** The magic number of Office files from before 2007. */
 const COMPOUND = Buffer.from([0xd0, 0xcf, 0x11, 0xe0])
 
-/** An input that is being read. */
 export interface OpenInput {
   /** The decompressed content. Ending the iteration early closes the file. */
   readonly chunks: AsyncIterable<Buffer>

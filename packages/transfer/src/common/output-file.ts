@@ -3,12 +3,12 @@ import { type FileHandle, open, readFile, realpath, rm, stat, writeFile } from '
 import { PRIVATE_FILE, renameFile } from '@cassiopeia/env'
 import { invalid } from '@cassiopeia/protocol'
 
-/** Where a command will write, and what exists there. */
+/** An output path, and what already exists there. */
 export interface Destination {
   readonly path: string
   /** A device or a named pipe, which must be written to and not be replaced by a file. */
   readonly isStream: boolean
-  /** The kind of entry that exists there now. */
+  /** The `stat` of what is at the path now; undefined if there is nothing. */
   readonly earlier: Stats | undefined
 }
 
@@ -17,7 +17,7 @@ export interface Destination {
  * @throws CassioError CASSIO_INVALID
  */
 export function checkLocalPath(path: string): void {
-  // One letter is a drive of Windows.
+  // A scheme needs two letters, because a single letter is a Windows drive.
   if (!/^[a-z][a-z0-9+.-]+:\/\/|^s3:\//i.test(path)) return
   throw invalid(
     `${path} is an address, and this command writes only local files`,
@@ -25,7 +25,7 @@ export function checkLocalPath(path: string): void {
   )
 }
 
-/** Follows links, so that the file is replaced and not the link to it. */
+/** Inspects an output path. Symlinks are resolved, so that their target gets replaced. */
 export async function inspectOutput(path: string): Promise<Destination> {
   checkLocalPath(path)
   try {
@@ -37,7 +37,7 @@ export async function inspectOutput(path: string): Promise<Destination> {
   }
 }
 
-/** Gives the new file the group and the permissions of the one that it replaces. */
+/** Gives `file` the group and permissions of the file that it replaces. */
 export async function copyPermissions({ gid, mode }: Stats, file: FileHandle): Promise<void> {
   try {
     await file.chown(-1, gid)

@@ -1,15 +1,14 @@
-/** How far a transfer is. */
 export interface Progress {
   readonly keys: number
   readonly bytes: number
-  /** The part that is done, from 0 to 1; undefined if the total is unknown. */
+  /** The fraction that is done, from 0 to 1; undefined if the total is unknown. */
   readonly share?: number | undefined
 }
 
 const SHOW_EVERY_MS = 200
 /**
- * The remaining time is shown once this share was done, or after this time. The first steps of a
- * transfer say little about the rest.
+ * The remaining time is estimated only after this fraction or this time, as the start of a transfer
+ * predicts little.
  */
 const ESTIMATE_SHARE_MIN = 0.05
 const ESTIMATE_AFTER_MS = 120_000
@@ -36,7 +35,7 @@ export class ProgressMeter {
     if (nowMs - this.shownMs < SHOW_EVERY_MS) return
     this.shownMs = nowMs
     const current = progress()
-    // Work of an earlier run took no time in this one.
+    // Measure from the first report, so that the work of a resumed run does not inflate the rate.
     this.first ??= current
     const elapsedMs = Math.max(1, nowMs - this.startedMs)
     const done = (current.share ?? 0) - (this.first.share ?? 0)

@@ -8,10 +8,10 @@ import { collectionLines } from './collection-lines'
 import type { ExportBatch, ExportSource } from './export-source'
 import { savedBatches } from './saved-batches'
 
-/** An export asks for this many cuts, before it goes on by a scan. */
+/** An export tries this many cuts before it falls back to a scan. */
 const CUTS_MAX = 3
 
-/** How to get a cut; or, as a sentence without its full stop, why there can be none. */
+/** A way to take a cut (a cluster-wide snapshot), or a clause that says why there is none. */
 export type Cutter = { takeCut(): Promise<Cut>; readonly scratch: Scratch } | string
 
 export interface ClusterSourceOptions {
@@ -24,14 +24,14 @@ export interface ClusterSourceOptions {
 }
 
 /**
- * Reads the keys of a cluster from a cut, and by a scan where there is none. Both return keys in
- * the same order, and a position is a key in Base64. So either continues where the other has
- * stopped, and an export goes on when its cut is lost. It then no longer shows one moment.
+ * Reads a cluster's keys from a cut, which is a snapshot of all nodes at one moment, or by a scan
+ * if no cut can be taken. Both return keys in the same order, and a position is a key in Base64. So
+ * if the cut is lost, the export continues from its last key, but is no longer a snapshot.
  */
 export class ClusterSource implements ExportSource {
-  /** Why the lines do not show one moment. */
+  /** Why the export is not a snapshot of one moment; undefined if it is. */
   notSnapshotBecause: string | undefined
-  /** Whether some keys were read by a scan, which does not return fences. */
+  /** Whether some keys were read by a scan, which does not return their fencing tokens. */
   hasScanned = false
   private cut: Cut | undefined
   private cuts = 0
@@ -46,7 +46,7 @@ export class ClusterSource implements ExportSource {
     return this.notSnapshotBecause === undefined
   }
 
-  /** Takes a cut, if that is possible. Never rejects. @returns its time. */
+  /** Takes a cut if possible, and returns the cut's time. Never rejects. */
   async open(): Promise<number | undefined> {
     const { cutter } = this.options
     this.cuts += 1
@@ -75,7 +75,7 @@ export class ClusterSource implements ExportSource {
         const isFinal = code === undefined || code === 'CASSIO_CORRUPT'
         if (isFinal || this.options.signal.aborted) throw error
         await this.close()
-        // A scan needs no temporary file.
+        // Reading a cut needs a temporary file. If that fails, fall back to a scan.
         if (code === 'CASSIO_STORAGE') this.notSnapshotBecause ??= message
         else {
           if (after !== undefined) this.notSnapshotBecause ??= `its cut was lost: ${message}`

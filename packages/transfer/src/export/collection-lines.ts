@@ -5,12 +5,12 @@ import { abbreviate, CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protoc
 import type { TransferClient, TransferRequest } from '../common/client'
 import type { StoredEntry } from '../formats/lines'
 
-/** A key that is replaced while its pages are read is begun at most this often. */
+/** Limits the restarts for a collection that keeps being replaced while it is read. */
 const ATTEMPTS_MAX = 5
 
 /**
- * Returns the lines of a key in which a scan has found a large collection. If the key is deleted or
- * replaced meanwhile, the pages so far get no last one, and its new value follows.
+ * Yields the export lines of a large collection, one per page. If the key is deleted or replaced
+ * meanwhile, no page is marked `last`, and the key's new value, if any, follows.
  * @throws CassioError.
  */
 export async function* collectionLines(
@@ -31,14 +31,14 @@ export async function* collectionLines(
   throw new CassioError('CASSIO_FAILED', what, { advice })
 }
 
-/** @returns whether the collection was there until its last page. */
+/** Yields a line per page. Returns false if the collection vanished before its last page. */
 async function* pageLines(
   client: TransferClient,
   key: Buffer,
   request: TransferRequest,
   retryPolicy: RetryPolicy,
 ): AsyncGenerator<StoredEntry, boolean> {
-  // The last page may have no items, so each is held back until it is known whether more follow.
+  // Hold each page back: the final page may be empty, and then this one must be marked `last`.
   let held: StoredValue | undefined
   let page = 0
   try {
@@ -60,7 +60,7 @@ async function* pageLines(
       const text = `${abbreviate(key.toString())}: ${message}`
       throw new CassioError(code, text, { advice }, { cause: error })
     }
-    // The key has a value of another kind by now.
+    // CASSIO_INVALID before the first page means that the key is no longer a collection.
     if (code !== 'CASSIO_INVALID' || held !== undefined) throw error
   }
   return false

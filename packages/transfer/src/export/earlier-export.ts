@@ -4,12 +4,13 @@ import { basename, dirname, join } from 'node:path'
 import { fileError } from '../common/errors'
 import { openInput } from '../common/open-input'
 
-/** The header comes first, and has the cluster's id before any text of the user. */
+/** Enough to reach the cluster's id, which the header has before any user-supplied text. */
 const HEAD_BYTES = 1_024
 
 /**
- * Gives an export of another cluster a second name, before a new export replaces it. After a
- * disaster a nightly job may run against the new, empty cluster, and must not destroy the backup.
+ * Preserves an export of another cluster under a second name, before a new export replaces it.
+ * After a disaster a nightly job may run against the new, empty cluster, and must not destroy the
+ * backup.
  * @returns the second name; undefined if there is no such export at `path`.
  */
 export async function keepExportOfOtherCluster(
@@ -21,7 +22,7 @@ export async function keepExportOfOtherCluster(
   const prefix = `${earlier.clusterId.slice(0, 8)}-${earlier.exportedAt.replace(/\D/g, '')}`
   const kept = join(dirname(path), `${prefix}-${basename(path)}`)
   try {
-    // Not all file systems have links.
+    // Fall back to a copy, because not all file systems have hard links.
     await link(path, kept).catch(() => copyFile(path, kept, constants.COPYFILE_EXCL))
   } catch (error) {
     const isKept = (await stat(kept).catch(() => undefined))?.size === (await stat(path)).size
@@ -37,7 +38,7 @@ async function headerOf(
     throw new TypeError('an earlier export is a file')
   })
   for await (const chunk of chunks) {
-    // Without zeros, UTF-16 reads like ASCII.
+    // Dropping the zero bytes lets the pattern match a UTF-16 file too.
     const head = chunk.toString('latin1', 0, HEAD_BYTES).replaceAll('\0', '')
     const header = /"cassiopeia-export".*?"exportedAt":"([^"]+)".*?"clusterId":"([\w-]+)"/.exec(
       head,

@@ -7,12 +7,12 @@ import { fileError } from '../common/errors'
 import { noZstd, zstd } from '../common/open-input'
 import { copyPermissions, loadJson, removeFile, saveJson } from '../common/output-file'
 
-/** How far an export is, and all that is needed to continue it. */
+/** The progress of an export: everything needed to resume it. */
 export interface ExportCheckpoint {
-  /** Lines with keys so far, and the checksum of all lines. */
+  /** The number of keys written so far, and the checksum of all lines so far. */
   readonly keys: number
   readonly crc: number
-  /** The last key in Base64, or the position in a saved point. Absent before the first key. */
+  /** The last key in Base64, or a position in a backup. Absent before the first key. */
   readonly afterKey?: string
   /** Bytes of keys and values so far. */
   readonly bytes: number
@@ -22,10 +22,7 @@ export interface ExportCheckpoint {
 export interface ExportTarget {
   /** @param checkpoint The state of the export once `lines` are written. */
   write(lines: Buffer, checkpoint: ExportCheckpoint): Promise<void>
-  /**
-   * @param lastLine Ends the export. If the run is interrupted here, the next one writes this line
-   *   again.
-   */
+  /** Writes the closing line. If this is interrupted, the next run writes the line again. */
   finish(lastLine: Buffer): Promise<void>
   /** Saves what `--resume` needs. */
   suspend(): Promise<void>
@@ -33,10 +30,10 @@ export interface ExportTarget {
 
 interface SavedState {
   readonly version: 1
-  /** The options that must be the same in the run that continues. */
+  /** The export's options, which a run that resumes it must share. */
   readonly terms: string
   readonly fileBytes: number
-  /** The checkpoint, under the name that it has in the file. */
+  /** The checkpoint. `mark` is its name in the saved JSON. */
   readonly mark: ExportCheckpoint
 }
 
@@ -45,15 +42,15 @@ const SAVE_EVERY_MS = 1_000
 type Pack = (bytes: Buffer) => Promise<Buffer>
 
 /**
- * A file that gets its name only when it is complete. Until then it grows as FILE.part, and
- * FILE.part.json records up to where it is valid. Each block is compressed separately, as gzip and
- * zstd allow, so that the file can be cut off after any block.
+ * An export file that gets its name only when it is complete. Until then it grows as FILE.part, and
+ * FILE.part.json records how much of that is valid. Each block is compressed separately, as gzip
+ * and zstd allow, so that a resumed run can truncate the file after any block.
  */
 export class ExportFile implements ExportTarget {
   private readonly pack: Pack
   private savedMs = 0
   private checkpoint: ExportCheckpoint | undefined
-  /** Writes the last block while the next one is collected. */
+  /** The write of the previous block, which runs while the next block is collected. */
   private pending: Promise<void> = Promise.resolve()
 
   private constructor(
@@ -89,8 +86,8 @@ export class ExportFile implements ExportTarget {
     try {
       const state = isResumed ? await readState(path, terms) : undefined
       if (state === undefined) {
-        // Another export may still write the old file. It keeps that, and notices the change at its
-        // end.
+        // Unlink rather than truncate: another export may still be writing the old file. That
+        // export keeps its own file, and notices the replacement in `finish`.
         await removeFile(part)
         await removeFile(`${part}.json`)
       }
@@ -137,7 +134,7 @@ export class ExportFile implements ExportTarget {
   async suspend(): Promise<void> {
     await this.pending.catch(() => {})
     try {
-      // On a full disk, the unfinished block may take the space that the state needs.
+      // Drop any half-written block first: on a full disk, the state may need its space.
       await this.file.truncate(this.fileBytes)
       await this.save()
     } finally {

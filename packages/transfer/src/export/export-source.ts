@@ -1,18 +1,17 @@
 import type { StoredEntry } from '../formats/lines'
 
-/** Some lines of an export. */
 export interface ExportBatch {
   readonly entries: readonly StoredEntry[]
-  /** The position behind these lines. Undefined for pages of a collection before its last one. */
+  /** The position from which to resume after this batch. Undefined within a collection. */
   readonly after: (() => string) | undefined
   /** How much is done, from 0 to 1. */
   readonly share: () => number
 }
 
-/** Where the lines of an export come from: a scan, a cut, or a saved point. */
+/** Where an export's lines come from: a scan, a cluster snapshot, or a backup. */
 export interface ExportSource {
-  /** Whether all lines so far show one moment. */
+  /** Whether all lines so far are a snapshot of one moment. */
   readonly isSnapshot: boolean
-  /** @param after From a batch of this run or an earlier one. */
+  /** @param after Where to resume: the `after` of a batch of this run or an earlier one. */
   batches(after: string | undefined): AsyncIterable<ExportBatch>
 }

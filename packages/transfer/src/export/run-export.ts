@@ -38,9 +38,9 @@ export interface ExportOptions extends RunOptions {
 
 export interface PointExportOptions extends RunOptions {
   readonly scratch: Scratch
-  /** The keyspace's id in the point. Default: 0. */
+  /** The id of the keyspace in the backup. Default: 0. */
   readonly keyspaceId?: number | undefined
-  /** Values that have expired by then are left out. Default: the time of the point. */
+  /** Values that have expired by this time are left out. Default: the time of the backup. */
   readonly nowMs?: number | undefined
   /** Called for each collection that is left out as damaged. Default: the export fails. */
   readonly onDamaged?: (key: Buffer) => void
@@ -49,23 +49,22 @@ export interface PointExportOptions extends RunOptions {
 export interface ExportTotals {
   readonly keys: number
   readonly bytes: number
-  /** Collections that changed while this run read their pages. */
+  /** The number of collections that changed while this run read their pages. */
   readonly changing: number
   /** False if the export was interrupted. */
   readonly complete: boolean
 }
 
 export interface ClusterExportTotals extends ExportTotals {
-  /** Why the file does not show one moment; undefined if it does. */
+  /** Why the file is not a snapshot of one moment; undefined if it is. */
   readonly notSnapshotBecause: string | undefined
-  /** Whether some keys were written without their fences. */
+  /** Whether some keys were written without their fencing tokens. */
   readonly lacksFences: boolean
 }
 
 /**
- * Copies all keys, or those with a prefix, to `target`. After an error of a node it continues from
- * the last key. If `signal` is aborted, or the errors do not pass, a later run can continue the
- * target.
+ * Copies all keys, or those with a prefix, to `target`. After a transient error it retries from the
+ * last key. If `signal` aborts or the errors persist, a later run can resume the target.
  */
 export async function runExport(
   client: TransferClient,
@@ -91,8 +90,8 @@ export async function runExport(
 }
 
 /**
- * Writes the keys of a saved point as an export, without those of leases. It needs no cluster. A
- * checkpoint fits only a run with the same point.
+ * Writes the keys of a backup as an export, except those that belong to leases. Needs no cluster. A
+ * checkpoint is valid only for a run on the same backup.
  */
 export function exportPoint(
   point: CellSource & Pick<Moment, 'takenAtMs'>,
@@ -116,16 +115,16 @@ function headerAt(header: ExportHeader, ms: number): ExportHeader {
 class ExportRun {
   private readonly sum: LineSum
   private bytes: number
-  /** Returns the position behind the last complete key. */
+  /** Returns the position after the last complete key. */
   private after: () => string | undefined
   private lines: string[] = []
   private length = 0
-  /** The number of keys that `lines` complete. */
+  /** The number of complete keys in `lines`. */
   private keys = 0
   private changing = 0
   /** Lines since the last report of progress. */
   private unreported = 0
-  /** A block was lost, so this run cannot continue. */
+  /** Whether a block could not be written. If so, this run must not retry. */
   private isBroken = false
 
   /** @param retryPolicy Undefined if the source's errors are final. */
@@ -200,7 +199,7 @@ class ExportRun {
 
   private addBatch({ entries, after, share }: ExportBatch): void {
     const { stamps } = this.options.header
-    // If a line fails, none of the batch may be written, because the position lies before it.
+    // Format all lines first: if one fails, none may be written, as a retry repeats the batch.
     const lines = entries.map((entry) => formatEntry(entry, stamps))
     for (const [i, entry] of entries.entries()) this.add(entry, lines[i]!)
     this.after = after ?? this.after

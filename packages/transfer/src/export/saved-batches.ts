@@ -4,10 +4,10 @@ import type { StoredEntry } from '../formats/lines'
 import type { ExportBatch } from './export-source'
 
 /**
- * Returns the lines for the contents of a cut or a saved point. Files are left out.
- * @param positionOf Returns the position behind a part.
- * @param onDamaged If given, a collection that cannot be read is reported to it and left out. Its
- *   pages so far get no last one, so readers ignore them.
+ * Turns the contents of a snapshot or a backup into export batches. Stored files are left out.
+ * @param positionOf Returns the position after a part.
+ * @param onDamaged If given, it is called for a damaged collection, which is then left out. None of
+ * that collection's pages is marked `last`, so readers ignore them.
  */
 export async function* savedBatches<Part extends ContentPart>(
   parts: AsyncIterable<Part>,

@@ -14,7 +14,7 @@ import {
 } from '../formats/table-notation'
 import type { ExportTarget } from './export-file'
 
-/** The most columns for fields. Objects with further fields become one cell of JSON. */
+/** Limits the columns for fields. An object that needs more becomes one cell of JSON. */
 const FIELDS_MAX = 250
 /** Text is written in blocks of this size. */
 const BLOCK_LENGTH = 1024 * 1024
@@ -29,19 +29,18 @@ export interface TableOptions {
 
 export interface TableTotals {
   readonly rows: number
-  /** Characters of the longest cell. */
+  /** The length of the longest cell, in characters. */
   readonly longestCell: number
-  /** Texts that got an apostrophe, so that spreadsheets do not take them for formulas. */
+  /** The number of cells that got an apostrophe, so that spreadsheets see no formula. */
   readonly apostrophes: number
-  /** Collections that were left out, because they are too large for one value. */
+  /** The number of collections left out because they are too large for one value. */
   readonly omitted: number
   /** False if the export was interrupted. */
   readonly complete: boolean
 }
 
 /**
- * Writes entries as a table. The columns are known only after all entries have been read, so they
- * are read twice.
+ * Writes entries as CSV. The entries are read twice, because the first pass finds the columns.
  *
  * @param read Returns the same entries each time.
  */
@@ -50,8 +49,7 @@ export async function writeTable(
   target: ExportTarget,
   { separator, signal, onProgress }: TableOptions,
 ): Promise<TableTotals> {
-  // Where people write 1,5, spreadsheets expect semicolons as separators, and would read 1.5 as a
-  // date.
+  // Semicolons imply a locale with decimal commas, where spreadsheets read 1.5 as a date.
   const layout = new TableLayout(separator === ';' ? ',' : '.')
   const totals = { rows: 0, longestCell: 0, apostrophes: 0, omitted: 0, complete: false }
   for await (const entries of read()) {
@@ -122,10 +120,7 @@ class TableLayout {
     }
   }
 
-  /**
-   * Whether the table needs the column `$types`. Call this and the methods below only after all
-   * entries have been added.
-   */
+  /** Whether the table needs a `$types` column. Use this and the rest only after the last `add`. */
   get needsTypes(): boolean {
     return this.layout.needsTypes
   }
@@ -180,9 +175,7 @@ export function lineOf(cells: readonly string[], separator: string): string {
   return `${cells.map((cell) => quoted(cell, separator)).join(separator)}\r\n`
 }
 
-/**
- * Readers guess the separator from the first line, so cells with any common separator are quoted.
- */
+/** Quotes a cell with any common separator, since readers guess which one is in use. */
 function quoted(cell: string, separator: string): string {
   const isPlain = !/[",;|\t\r\n]|^\s|\s$/.test(cell) && !cell.includes(separator)
   return isPlain ? cell : `"${cell.replaceAll('"', '""')}"`

@@ -14,8 +14,8 @@ const READ_BYTES = 256 * 1024
 const NAME_BYTES_MAX = 255
 
 /**
- * A file that gets its name only when it is complete. Until then it grows next to it, under a name
- * that contains the key of the content, so that a later run can continue it.
+ * A download that gets its name only when it is complete. Until then it grows as a .part file whose
+ * name contains the content's hash, so that a later run can resume it.
  *
  * Several processes may fetch the same file to the same place. Each writes the same bytes at the
  * same offsets, so it does not matter which one finishes first.
@@ -35,7 +35,7 @@ export class PartFile {
     const { path, earlier } = destination
     const partPath = partPathOf(path, key)
     try {
-      // A file that replaces a private one must be private from its first byte on.
+      // The file being replaced may be private, so stay private until its permissions are copied.
       const mode = earlier === undefined ? undefined : PRIVATE_FILE
       const file = await open(partPath, constants.O_RDWR | constants.O_CREAT, mode)
       const part = new PartFile(destination, partPath, key, file, createHash('sha256'))
@@ -82,7 +82,7 @@ export class PartFile {
       await file.sync()
       if (await isFileAt(file, partPath)) await renameFile(partPath, path)
     } catch (error) {
-      // Another process may have renamed it a moment earlier.
+      // Another process may have renamed the part file a moment earlier.
       if (!(await isFileAt(file, path))) throw fileError(path, error, 'Choose another directory.')
     }
     if (await isFileAt(file, path)) return
@@ -91,7 +91,7 @@ export class PartFile {
     })
   }
 
-  /** Deletes the part when no run will continue it. */
+  /** Deletes the part file, for a download that will not be resumed. */
   discard(): Promise<void> {
     return removeFile(this.partPath)
   }
@@ -175,7 +175,7 @@ export async function saveFile(
   }
 }
 
-/** A file gets its name only when it is complete, so its size is enough to check. */
+/** Checks only the size, because a download gets its name only when it is complete. */
 export async function isSaved(path: string, size: number): Promise<boolean> {
   const found = await stat(path).catch(() => undefined)
   return found?.size === size

@@ -7,17 +7,14 @@ import { openInput } from '../common/open-input'
 import { saveLines } from '../common/output-file'
 import { defaultReadOptions, readRecords } from '../formats/read-records'
 
-/** The list of a folder's files. Each file itself is stored under its key. */
+/** The index of a folder written by `cassio files --save`. The files are named by their keys. */
 const LIST_NAME = 'files.jsonl'
-/**
- * Files that are copied concurrently, as requests for small files take longer than sending them.
- */
+/** Files are copied concurrently, because latency dominates for small files. */
 const CONCURRENCY = 4
 
-/** The fields that the list has for each file. */
 export interface ListedFile extends Pick<FileInfo, 'key' | 'type' | 'name' | 'references'> {
   readonly storedAtMs?: number
-  /** The cluster that had the file last. Lists of 0.3.0 and earlier do not say. */
+  /** The cluster that last had the file. Absent in lists written by 0.3.0 and earlier. */
   readonly clusterId?: string
 }
 
@@ -32,16 +29,17 @@ export async function readEarlierFileList(folder: string): Promise<readonly List
 }
 
 /**
- * Returns the entries that stay in the list although the cluster lacks their files. A file leaves
- * the list only when the cluster that had it has deleted it. Otherwise a new, empty cluster would
- * empty the list after a disaster.
+ * Returns the entries to keep in the list although this cluster lacks their files. An entry is
+ * dropped only when the cluster that had the file has deleted it. Otherwise a save from a new,
+ * empty cluster would empty the list after a disaster.
  */
 export function filesOfOtherClusters(
   earlier: readonly ListedFile[],
   present: ReadonlyMap<string, FileInfo>,
   clusterId: string,
 ): ListedFile[] {
-  // A load stores a file anew, so an equal time shows that an old list is from this cluster.
+  // An old list has no cluster ids. Loading a file into another cluster changes its `storedAtMs`,
+  // so a matching time shows that the list is from this cluster.
   const isOldListOwn = earlier.some(
     (file) =>
       file.clusterId === undefined && file.storedAtMs === (present.get(file.key)?.storedAtMs ?? -1),

@@ -9,13 +9,10 @@ import { fileError } from '../common/errors'
 import type { ListedFile } from './file-list'
 
 const READ_BYTES = 256 * 1024
-/** Uploads that are tried before a new one that cannot be continued. */
+/** How many derived upload ids to try before falling back to an upload that cannot resume. */
 const ATTEMPTS_MAX = 4
 
-/**
- * Stores a file with an upload id derived from it, so that a repeated command sends only what is
- * missing.
- */
+/** Stores a file under a derived upload id, so that a repeated command sends only the rest. */
 export async function putResumable(
   put: (more: FilePutOptions) => Promise<FileInfo>,
   found: FoundFile,
@@ -24,8 +21,8 @@ export async function putResumable(
     try {
       return await put({ upload: uploadIdOf(found, attempt) })
     } catch (error) {
-      // The file has changed since, was deleted from the cluster, or another process is storing it,
-      // too.
+      // Try the next id if refused: the file has changed, was deleted from the cluster, or is being
+      // stored by another process.
       if (!(error instanceof CassioError) || error.code !== 'CASSIO_REFUSED') throw error
     }
   }
@@ -54,7 +51,7 @@ export async function inspectInput(path: PathLike): Promise<FoundFile | undefine
   throw invalid(`${path} is a directory`, 'Name a file. To store a directory, pack it with tar.')
 }
 
-/** Opens the file when the first bytes are read, so that the reader gets any error. */
+/** Opens the file only at the first read, so that an error reaches the consumer. */
 export async function* readChunks(path: PathLike): AsyncGenerator<Buffer> {
   yield* createReadStream(path, { highWaterMark: READ_BYTES }) as AsyncIterable<Buffer>
 }
@@ -103,7 +100,7 @@ export async function loadFile(
 
 /**
  * Reads a file's bytes.
- * @throws CassioError CASSIO_CORRUPT after the last one if they do not match the key.
+ * @throws CassioError CASSIO_CORRUPT at the end, if their SHA-256 is not `key`.
  */
 async function* checked(path: string, key: string): AsyncGenerator<Buffer> {
   const hash = createHash('sha256')

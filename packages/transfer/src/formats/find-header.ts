@@ -5,44 +5,44 @@ export const SEPARATORS = Object.freeze({ comma: ',', semicolon: ';', tab: '\t',
 /** Where the row of column names is, and how the table separates its cells. */
 export interface TableStart {
   readonly separator: string
-  /** The lines above the column names that are not a part of the table. */
+  /** The number of lines above the column names, which are not part of the table. */
   readonly skippedLines: number
   readonly skippedBytes: number
-  /** The first of these lines, unless they only declare the separator. */
+  /** The first skipped line, unless the only one is a `sep=` declaration. */
   readonly title: string | undefined
 }
 
 interface HeadRow {
   readonly text: string
-  /** Its position in the text, in characters. */
+  /** The row's offset in the text, in characters. */
   readonly from: number
 }
 
 interface SplitRow {
-  /** Trimmed and in lower case, up to the last one that is filled. */
+  /** The cells up to the last non-empty one, trimmed and in lower case. */
   readonly cells: readonly string[]
   readonly separator: string
 }
 
-/** Reports have a few lines above their table. A name further down is a value. */
+/** Limits the search for the column names. Reports have only a few lines above their table. */
 const TITLE_ROWS_MAX = 50
 const LINE_END = /\r\n|\n|\r/g
 /**
- * A row, with the line ends within its quoted cells. A quote that does not enclose a whole cell is
- * an ordinary character, as in a title that mentions 5" nails.
+ * Matches one row, including line breaks inside quoted cells. A quote that does not enclose a whole
+ * cell is an ordinary character, as in a title that mentions 5" nails.
  */
 const ROW = /(?:"(?<=(?:^|[,;\t|] *)")(?:[^"]|"")*"(?= *(?:[,;\t|]|$))|[^\r\n])*(?:\r\n|\n|\r|$)/gm
 
 /**
- * Finds the row of column names. Usually that is the first one. If `isHeader` rejects it, and
- * accepts exactly one of the next rows, the lines above are a title or describe the report. Pure.
+ * Finds the row of column names in a CSV file. Usually that is the first row. If `isHeader` rejects
+ * the first row and accepts exactly one later row, the lines above are skipped as a title. Pure.
  *
- * Those lines must not look like the beginning of a table themselves: then the caller has named the
- * wrong column, and a value happens to equal that name.
+ * They are not skipped if they look like the start of a table themselves. In that case the user has
+ * named the wrong column, and a value merely happens to equal that name.
  *
  * @param head The beginning of the text.
  * @param given The separator, if the user has named it.
- * @param isHeader Gets the filled cells of a row, trimmed and in lower case.
+ * @param isHeader Is given the non-empty cells of a row, trimmed and in lower case.
  * @throws CassioError CASSIO_INVALID if several rows below a title could be the column names.
  */
 export function findHeader(
@@ -82,14 +82,14 @@ export function findHeader(
   )
 }
 
-/** Whether the row `at` may be one of a table that begins with the row `first`. */
+/** Whether row `at` could be a data row of a table that begins at row `first`. */
 function isWithinTable(rows: readonly SplitRow[], first: number, at: number): boolean {
   const { cells, separator } = rows[at]!
   const isEmpty = (row: SplitRow | undefined) => row?.cells.length === 0
   const isAsWide = (row: SplitRow) =>
     row.cells.length >= cells.length && (row.separator === separator || cells.length === 1)
   if (!isAsWide(rows[first]!)) return false
-  // An empty line ends a title, unless the table has such lines, too.
+  // An empty line marks the end of a title, unless the table has empty lines too.
   const hasGap = rows.slice(first, at).some(isEmpty)
   return !hasGap || isAsWide(rows[at - 1]!) || isEmpty(rows[at + 1])
 }

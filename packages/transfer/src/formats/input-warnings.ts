@@ -5,23 +5,23 @@ interface Found {
   readonly first: string
 }
 
-/** Counts input that was read as it is but may be a mistake, and remembers its first location. */
+/** Collects warnings about suspicious input, with a count and the first location of each. */
 export class InputWarnings {
   private spacedKeys: Found | undefined
   private shortRows: Found | undefined
   private readonly others = new Set<string>()
 
-  /** A key that begins or ends with a space. @param location Such as `line 3`. */
+  /** Records a key that begins or ends with a space. @param location Such as `line 3`. */
   spacedKey(key: string, location: string): void {
     this.spacedKeys = counted(this.spacedKeys, () => `${location}, ${abbreviate(key)}`)
   }
 
-  /** A row without its last cells. */
+  /** Records a row that has fewer cells than there are columns. */
   shortRow(location: string): void {
     this.shortRows = counted(this.shortRows, () => location)
   }
 
-  /** Lines above the column names. @param title The first of them. */
+  /** Records that lines above the column names were skipped. `title` is the first of them. */
   skippedTitle(lines: number, title: string): void {
     const which = lines === 1 ? 'Line 1 was' : `Lines 1 to ${lines} were`
     const begin = abbreviate(title.replace(/[,;\t|]+$/, ''))

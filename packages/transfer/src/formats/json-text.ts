@@ -12,8 +12,8 @@ const SPACE = 0x20
 type CommentState = 'json' | 'text' | 'escape' | 'slash' | 'line' | 'block' | 'star'
 
 /**
- * Replaces comments by spaces, as people write them in settings: from // or # to the end of the
- * line, or from slash-star to star-slash. Outside of strings JSON never contains these characters.
+ * Replaces comments in JSON by spaces: from // or # to the end of the line, and from slash-star to
+ * star-slash. Valid JSON has these characters only inside strings, so it is unchanged.
  */
 export class CommentFilter {
   private state: CommentState = 'json'
@@ -47,7 +47,7 @@ export class CommentFilter {
   }
 }
 
-/** The state after a byte of a comment. */
+/** Returns the next state after a byte inside a comment. */
 function within(state: CommentState, byte: number): CommentState {
   if (state === 'slash') return byte === SLASH ? 'line' : 'block'
   if (state === 'line') return 'line'
@@ -59,10 +59,10 @@ const OPENING: ReadonlySet<number> = new Set([0x7b, 0x5b])
 const CLOSING: ReadonlySet<number> = new Set([0x7d, 0x5d])
 const COMMA = 0x2c
 
-/** Lines of an export have fewer names than this. */
+/** How many field names to collect: one more than a plain line of an export can have. */
 const NAMES_MAX = 5
 
-/** Finds the end of an object, the first names in it, and whether anything follows it. */
+/** Scans the first JSON object for its first field names, and for whether anything follows. */
 export class ObjectScanner {
   /** Names as written in the file, with escapes. */
   readonly names: string[] = []
@@ -73,13 +73,13 @@ export class ObjectScanner {
   private isEscaped = false
   /** Bytes of the name that is being read. */
   private name: number[] | undefined
-  /** Whether the next string is a name in the object. */
+  /** Whether the next string is a field name of the top-level object. */
   private isName = false
   private isClosed = false
 
-  /** @returns whether all answers are known. */
+  /** @returns true once text follows the object, so that the scan can stop. */
   push(chunk: Buffer): boolean {
-    // An iterator would take several times as long.
+    // An indexed loop, because an iterator is several times slower.
     for (let i = 0; i < chunk.length; i += 1) {
       const byte = chunk[i]!
       if (this.isText) this.readText(byte)
@@ -130,9 +130,9 @@ export type JsonKind = 'array' | 'object' | 'lines'
 const LINE: ReadonlySet<string> = new Set(['key', 'value', 'expiresatms', 'stamp'])
 
 /**
- * Finds out whether a file that begins with an object consists of many objects, or of one whose
- * names are the keys. Only the text after the first object shows this, so the file is read up to
- * there, but no further than the longest allowed element.
+ * Finds out whether a file that begins with `{` is a sequence of objects, or a single object whose
+ * field names are the keys. Only the text after the first object shows this, so the file is read
+ * that far, up to `ELEMENT_BYTES_MAX`.
  *
  * @returns the kind, and the whole text including the part that was read.
  */

@@ -11,16 +11,16 @@ import {
 import { readNotation, toNotation } from './notation'
 
 /**
- * The lines of an export: a header, one line for each key, and a last line with their number and
+ * The lines of an export: a header, one line for each key, and a last line with the key count and a
  * checksum. A collection that is too large for one value has a line for each page. Pure.
  *
  * @see docs/internals/formats/export.md
  */
 
 export const FORMAT = 'cassiopeia-export'
-/** The version in the first line. An earlier release can read a file without pages or fences. */
+/** The header's version. Old releases can thus read any export without pages or fences. */
 export const VERSION = 1
-/** The version in each line that has a fence, or a page of a collection. */
+/** The version written in each line that has a fencing token or a page of a collection. */
 const LINE_VERSION = 2
 const FENCE_MAX = 2n ** 64n - 1n
 
@@ -30,7 +30,7 @@ export interface ExportHeader {
   /** The time when the export began, in ISO 8601. */
   readonly exportedAt: string
   readonly clusterId: string
-  /** The name of its keys' keyspace, unless that is the default one. */
+  /** The name of the exported keyspace; absent for the default keyspace. */
   readonly keyspace?: string
   /** The export contains only keys with this prefix. Written like the `key` of a line. */
   readonly prefix?: unknown
@@ -49,17 +49,17 @@ export interface TransferEntry {
   readonly value: unknown
   readonly expiresAtMs?: number | undefined
   readonly stamp?: string | undefined
-  /** The highest fencing token of all writes to the key. It comes with the stamp. */
+  /** The highest fencing token of any write to the key. If set, `stamp` is set too. */
   readonly fence?: bigint | undefined
-  /** Set if the value is a page of a collection: its number, from 0. */
+  /** The page number, from 0, if the value is one page of a large collection. */
   readonly page?: number | undefined
-  /** Whether this is the last page. Only that has the expiry, the stamp and the fence. */
+  /** Whether this is the last page. Only the last page has the expiry, stamp and fence. */
   readonly last?: boolean | undefined
-  /** Only in the last page: whether the collection has changed since the first one was read. */
+  /** On the last page: whether the collection changed while its pages were read. */
   readonly changing?: boolean | undefined
 }
 
-/** Whether a line completes a key. Pages that no last one follows count for nothing. */
+/** Whether a line completes a key. A collection without a `last` page is ignored. */
 export function endsKey({ page, last }: Pick<TransferEntry, 'page' | 'last'>): boolean {
   return page === undefined || last === true
 }
@@ -69,9 +69,7 @@ export interface StoredEntry extends TransferEntry {
   readonly value: StoredValue
 }
 
-/**
- * A checksum of lines without their line ends, so that it stays valid when an editor changes those.
- */
+/** Counts keys and checksums lines. Lines are summed with \n, so CRLF does not change the sum. */
 export class LineSum {
   constructor(
     public keys = 0,
@@ -160,7 +158,7 @@ function readPageFields(
 }
 
 /**
- * @returns the header if the first line of a file is one.
+ * Parses a file's first line. Returns undefined if it is not the header of an export.
  * @throws CassioError for a later version.
  */
 export function readHeader(line: string): ExportHeader | undefined {
@@ -180,7 +178,6 @@ export function readHeader(line: string): ExportHeader | undefined {
   )
 }
 
-/** The bytes of a key, which may be given as text. */
 export function keyBytes(key: string | Buffer): Buffer {
   return typeof key === 'string' ? encodeText(key, 'key') : key
 }

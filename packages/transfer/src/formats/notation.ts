@@ -14,7 +14,7 @@ import {
  * @see docs/internals/formats/export.md
  */
 
-/** @returns a value for `JSON.stringify`, from which `readNotation` makes the same bytes again. */
+/** Returns a JSON value from which `readNotation` restores the same bytes. */
 export function toNotation({ kind, bytes }: StoredValue): unknown {
   return valueNotation(ValueKind[kind], bytes)
 }
@@ -29,10 +29,7 @@ export function readNotation(notation: unknown): string | StoredValue {
   return typeof notation === 'string' ? notation : storedValue(encoded)
 }
 
-/**
- * Like `readNotation`, but for JSON from other programs: an object that only resembles the notation
- * is kept as it is.
- */
+/** Like `readNotation`, for JSON from other programs: invalid notation is kept as plain data. */
 export function notationOrPlain(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   try {

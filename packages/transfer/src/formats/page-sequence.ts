@@ -1,7 +1,7 @@
 import { invalid } from '@cassiopeia/protocol'
 import { keyBytes, type TransferRecord } from './lines'
 
-/** Checks that the pages of each collection come in order. A page 0 always begins anew. Pure. */
+/** Checks that each collection's pages come in order. Page 0 always starts afresh. Pure. */
 export class PageSequence {
   private key: Buffer | undefined
   private next = 0

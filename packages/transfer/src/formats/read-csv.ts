@@ -11,7 +11,7 @@ const ROW_LENGTH_MAX = 40 * 1024 * 1024
 const BATCH_ROWS = 512
 
 export interface TableOptions extends Pick<RowShape, 'trim' | 'warnings'> {
-  /** One character; by default the one that occurs most often in the row of column names. */
+  /** The default is whichever common separator occurs most often in the row of column names. */
   readonly separator: string | undefined
   /** The column names, for a table whose first row does not contain them. */
   readonly columns: readonly string[] | undefined
@@ -35,14 +35,11 @@ interface ParsedRow {
   readonly cells: readonly string[]
   /** The row as it is in the file. */
   readonly raw: string
-  /** The line where the row begins. */
+  /** The number of the line on which the row begins. */
   readonly line: number
 }
 
-/**
- * Reads the entries of a table.
- * @see readTable
- */
+/** Reads a CSV file as entries to import. `readTable` does the parsing. */
 export async function* readCsv(
   chunks: AsyncIterable<Buffer>,
   head: string,
@@ -83,13 +80,13 @@ export async function* readTable(
   const parser = parse({
     delimiter: separator,
     raw: true,
-    // With `raw`, a record is an object, although its type does not say so.
+    // With `raw`, a record is an object, although csv-parse types it as an array.
     on_record: (record, info) =>
       lines.next(record as unknown as RawRecord, info.lines) as unknown as string[],
     // A table that was pasted together from several files may contain all three line ends.
     record_delimiter: ['\r\n', '\n', '\r'],
     relax_column_count: true,
-    // `withoutStrayQuotes` handles them.
+    // Stray quotes are accepted here, and repaired by `withoutStrayQuotes`.
     relax_quotes: true,
     trim: reading.trim === true,
     skip_empty_lines: true,
@@ -137,7 +134,7 @@ async function* readRows(
       isFirst = false
       continue
     }
-    // --columns was given, but the table has a row of names, too.
+    // Skip the file's own row of names if it repeats --columns.
     if (isFirst && isAlike(cells, columns.names)) continue
     isFirst = false
     batch.push({ row: columns.row(cells, location()), line: record.line })
@@ -155,21 +152,21 @@ function isAlike(cells: readonly string[], names: readonly string[]): boolean {
 }
 
 /**
- * Finds the line where a row begins. The parser counts lines up to the end of a row, and counts
- * \r\n within a cell twice.
+ * Computes the line on which each row begins. The parser reports the line on which a row ends, and
+ * counts \r\n within a cell twice.
  */
 class LineCounter {
   /** The line where the last row ended. */
   last: number
   private surplus: number
 
-  /** @param skipped The lines that the parser does not get. */
+  /** @param skipped The number of lines above the table, which the parser never sees. */
   constructor(skipped: number) {
     this.last = skipped
     this.surplus = -skipped
   }
 
-  /** @param lines The parser's count. */
+  /** @param lines The parser's line count at the end of this row. */
   next({ record: cells, raw }: RawRecord, lines: number): ParsedRow {
     let breaks = 0
     for (const cell of cells) {
@@ -196,7 +193,7 @@ function explained(error: unknown, line: number): unknown {
   return invalid(`line ${line}: the table cannot be read: ${error.message}`)
 }
 
-/** Turns the lines of a table into rows by the names of its columns. Pure. */
+/** Turns the cells of a row into an object keyed by column name. Pure. */
 class Columns {
   private constructor(
     /** Without surrounding spaces; empty for a column without a name. */
@@ -221,8 +218,7 @@ class Columns {
   }
 
   /**
-   * The cells by column name. Missing cells at the end are empty, as Excel and Outlook leave them
-   * out.
+   * Returns the cells by column name. Missing trailing cells, which Excel omits, become ''.
    *
    * @throws CassioError CASSIO_INVALID for a cell without a column.
    */
@@ -246,10 +242,7 @@ class Columns {
     return Object.fromEntries(row)
   }
 
-  /**
-   * A column without name and values is ignored. One with values is usually the first, which
-   * numbers the rows.
-   */
+  /** Accepts a value in an unnamed column if that is the only one. It usually numbers the rows. */
   private unnamed(cell: string, i: number, location: string): [name: string, cell: string] {
     if (this.names.indexOf('') === this.names.lastIndexOf('')) return ['', cell]
     throw invalid(
@@ -263,12 +256,10 @@ const SPACES_BEFORE =
   'The table has a space after each separator, and it became part of the values. --trim removes such spaces.'
 
 /**
- * Corrects cells with quotes that violate RFC 4180, as written by programs that put quotes around
- * text without doubling those inside. The parser returns such a cell as it is in the file, with its
- * outer quotes. Pure.
+ * Repairs quoted cells whose inner quotes are not doubled, as some programs write them despite RFC
+ * 4180. The parser returns such a cell as it is in the file, with its outer quotes. Pure.
  *
  * @param raw The row as it is in the file.
- * @param separator The character between cells.
  * @throws CassioError CASSIO_INVALID when the end of a cell is ambiguous.
  */
 function withoutStrayQuotes(
@@ -281,21 +272,21 @@ function withoutStrayQuotes(
   if (!isStray.includes(true)) return cells
   return cells.map((cell, i) => {
     if (!isStray[i]) {
-      // The cell may be the end of the one before, as in `"5" nail, 7" pipe"`.
+      // This cell may be the rest of the previous cell, as in `"5" nail, 7" pipe"`.
       if (!cell.endsWith('"') || isQuoted(cell, raw)) return cell
       throw unclear(location)
     }
     const whole = cell.trimEnd()
     if (whole.length < 2 || !whole.startsWith('"') || !whole.endsWith('"')) throw unclear(location)
     const inner = whole.slice(1, -1)
-    // Only spaces follow the last quote.
+    // The cell is properly quoted, and merely has spaces after its closing quote.
     if (isQuoted(inner, raw)) return inner
     if (inner.includes(separator) || /[\r\n]/.test(inner)) throw unclear(location)
     return inner
   })
 }
 
-/** Whether the file has this cell in quotes, with those inside doubled. */
+/** Whether the raw row has this cell properly quoted, with its inner quotes doubled. */
 function isQuoted(cell: string, raw: string): boolean {
   return raw.includes(`"${cell.replaceAll('"', '""')}"`)
 }

@@ -14,15 +14,15 @@ import {
 } from './lines'
 
 const NEWLINE = 0x0a
-/** The largest value with every byte escaped as \u0001, and the largest key. */
+/** Enough for the largest value with every byte escaped as \u0001, plus the largest key. */
 const LINE_BYTES_MAX = 112 * 1024 * 1024
 /** The beginning of the last line. Other lines cannot contain this, as JSON has no raw \n. */
 const END_PREFIX = Buffer.from('\n{"end":')
 
 export interface ExportReadOptions {
   /**
-   * Read all lines that can be read, even if the file is cut off, was changed by hand, or is
-   * damaged. Otherwise such a file causes an error at its last line.
+   * Skips the check of the closing line's key count and checksum. Without this, a file that is cut
+   * off, edited or damaged causes an error at its end.
    */
   readonly unchecked: boolean
   readonly onHeader: (header: ExportHeader) => void
@@ -40,7 +40,7 @@ export function readExport(
   return readExportLines(chunks, reading, readLine)
 }
 
-/** Like `readExport`, but `read` parses each line. @param read Gets a line's text and number. */
+/** Like `readExport`, but each line is parsed by `read`. */
 export async function* readExportLines<Entry extends Pick<TransferEntry, 'page' | 'last'>>(
   chunks: AsyncIterable<Buffer>,
   { unchecked, onHeader }: ExportReadOptions,
@@ -120,10 +120,7 @@ function checkEnd(end: ExportEnd['end'] | undefined, sum: LineSum): void {
   throw invalid(`the export was changed or damaged: ${message}`, advice)
 }
 
-/**
- * Splits the text into blocks of whole lines. Every line ends with \n, whatever its end in the
- * file.
- */
+/** Yields blocks of whole lines that end with \n. `isTorn`: the file's last line had no end. */
 async function* wholeLines(
   chunks: AsyncIterable<Buffer>,
 ): AsyncGenerator<{ lines: Buffer; isTorn: boolean }> {
@@ -141,12 +138,12 @@ async function* wholeLines(
     length += chunk.length - end
     if (length > LINE_BYTES_MAX) throw invalid(`a line is longer than ${LINE_BYTES_MAX} bytes`)
   }
-  // A last line without a line end is complete if it can be parsed.
+  // The caller accepts a last line without a line end only if it is valid JSON.
   const lines = withoutReturns(Buffer.concat([...parts, Buffer.from('\n')]))
   if (length > 0) yield { lines, isTorn: true }
 }
 
-/** JSON escapes \r, so a raw one was added by an editor. */
+/** Removes every \r. JSON escapes that character, so a raw one came from an editor. */
 function withoutReturns(lines: Buffer): Buffer {
   if (!lines.includes(0x0d)) return lines
   return Buffer.from(lines.toString('latin1').replaceAll('\r', ''), 'latin1')
@@ -156,8 +153,8 @@ const HEAD_BYTES = 256
 const TAIL_BYTES = 1024
 
 /**
- * Finds an export that is cut off by its last line, before anything is imported. Compressed files
- * and pipes have to be read to their end to show this.
+ * Refuses an export that lacks its closing line, before anything is imported. A compressed file
+ * passes this check, and is found to be cut off only when it has been read.
  */
 export async function checkTail(path: string): Promise<void> {
   const file = await open(path)
@@ -165,7 +162,7 @@ export async function checkTail(path: string): Promise<void> {
     const { size } = await file.stat()
     const read = async (from: number, length: number) => {
       const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, from)
-      // In UTF-16 each ASCII character has a zero byte next to it.
+      // Dropping the zero bytes lets the search work on UTF-16 too.
       return buffer.toString('latin1', 0, bytesRead).replaceAll('\0', '')
     }
     if (!(await read(0, HEAD_BYTES)).includes(`"format":"${FORMAT}"`)) return

@@ -18,7 +18,6 @@ export interface ReadOptions extends CsvOptions {
   readonly onHeader: (header: ExportHeader) => void
 }
 
-/** The defaults for reading a file. */
 export function defaultReadOptions(): ReadOptions {
   return {
     keyColumn: undefined,
@@ -36,8 +35,7 @@ export function defaultReadOptions(): ReadOptions {
 }
 
 /**
- * Reads the entries of an export, a table or a JSON file. Its first characters show which of them
- * it is.
+ * Reads the entries of an export, a CSV file or a JSON file, detected by its first characters.
  *
  * @throws CassioError CASSIO_INVALID
  */

@@ -9,7 +9,7 @@ export interface RowShape {
   readonly valueColumn: string | undefined
   /** Converts a value that is text in the file. Throws if the text is not of the wanted type. */
   readonly parseValue: ((text: string) => unknown) | undefined
-  /** Removes spaces around keys and around the texts of a row. */
+  /** Whether to trim the spaces around a row's key and its text values. */
   readonly trim: boolean
   readonly warnings: InputWarnings
 }
@@ -18,8 +18,8 @@ export interface RowShape {
 export type Row = Readonly<Record<string, unknown>>
 
 /**
- * Turns a row into an entry. Its value is the content of the value's column, or else the whole row
- * without the key. In a table with only the columns `key` and `value` no option is needed. Pure.
+ * Turns a row into an entry. The value is the column named by --value, or else the whole row
+ * without its key. A table with only the columns `key` and `value` needs no options. Pure.
  *
  * @param location The row's location, for errors.
  * @throws CassioError CASSIO_INVALID naming the location, the value and what to do.
@@ -45,7 +45,7 @@ const LINE_NAMES: ReadonlySet<string> = new Set(['key', 'value', 'expiresAtMs', 
 const STAMP = /^\d+-\d+-[0-9a-f]{16}$/
 
 /**
- * The entry in a line that one of our programs has written; undefined for all other objects.
+ * Reads an object that has only `LINE_NAMES` as an entry. Returns undefined for other objects.
  *
  * @throws CassioError CASSIO_INVALID for a key that was listed without its value.
  */
@@ -76,7 +76,7 @@ export function entryOfLine(
   }
 }
 
-/** Whether a line has `collection` in place of its value. */
+/** Whether a line has only the size of a large collection in place of a value. */
 function isOmitted({ collection, ...rest }: Row): boolean {
   if (typeof collection !== 'object' || collection === null || 'value' in rest) return false
   const isSize = Object.keys(collection).join() === 'type,count,bytes'
@@ -101,10 +101,7 @@ function isNamedValue(name: string): boolean {
   return name.toLowerCase() === 'value'
 }
 
-/**
- * Finds a column, ignoring upper and lower case if that is unambiguous.
- * @returns its name as in the file.
- */
+/** Returns a column's name as the file spells it. Case is ignored if that is unambiguous. */
 function columnOf(row: Row, column: string, flag: string, location: string): string {
   if (Object.hasOwn(row, column)) return column
   const names = Object.keys(row)
@@ -144,7 +141,7 @@ export function keyOf(
   )
 }
 
-/** A key that is not text, as `--json` and exports write it. */
+/** Whether this is `{"$bytes":…}`, which is how `--json` and exports write a binary key. */
 function isBytes(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.keys(value).join() === '$bytes'
 }

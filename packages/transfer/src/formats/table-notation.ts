@@ -4,17 +4,15 @@ import { readNotation } from './notation'
 import { entryOfRow, keyOf, type RowShape } from './rows'
 
 /**
- * Writes keys and values as rows of a table that spreadsheets can show and `cassio import` can read
- * again. Pure.
+ * Writes keys and values as CSV rows that spreadsheets can show and `cassio import` can read back.
+ * Pure.
  *
  * Each field of an object has a column; any other value has one cell. Cells contain plain text. If
- * that is not enough, the table gets a column `$types`, which says for each row how to read its
- * cells:
+ * plain text would lose information, the table gets a column `$types`, and these rules apply:
  *
- * - Text that a spreadsheet would take for a formula gets an apostrophe before it, and so does text
- *   that begins with an apostrophe.
- * - If `$types` is empty, all cells of the row are text. Otherwise it lists the columns that
- *   contain JSON or a date, or is `$none`. An empty cell then means that the object does not have
+ * - Text gets a leading apostrophe if it looks like a formula, or begins with an apostrophe.
+ * - If a row's `$types` is empty, all its cells are text. Otherwise `$types` lists the columns that
+ *   contain JSON or a date, or is `$none`. In such a row, an empty cell means that the object lacks
  *   the field, and a single apostrophe means an empty text.
  * - `$untyped` in the list means that a Redis client has written the value.
  *
@@ -22,10 +20,7 @@ import { entryOfRow, keyOf, type RowShape } from './rows'
  */
 
 export const KEY = 'key'
-/**
- * The column for values that are not objects. If objects have columns of their own, it is named
- * `$value`.
- */
+/** The column for non-object values. It is `MIXED_VALUE` if objects have their own columns. */
 export const VALUE = 'value'
 export const MIXED_VALUE = '$value'
 export const TYPES = '$types'
@@ -35,10 +30,10 @@ const NONE = '$none'
 const UNTYPED = '$untyped'
 const LIST_SEPARATOR = ', '
 
-/** The characters that begin a formula, also in full width, after any spaces. */
+/** Matches text that a spreadsheet would take for a formula, including full-width signs. */
 export const FORMULA = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]/
 
-/** A line of an export, with key and value in its notation. */
+/** A line of an export, with its key and value still in the export's JSON notation. */
 export interface EntryInNotation {
   readonly key: unknown
   readonly value: unknown
@@ -57,7 +52,7 @@ export function fieldsOf(value: unknown): [name: string, notation: unknown][] | 
   return fields.length > 0 && fields.every(([name]) => isColumnName(name)) ? fields : undefined
 }
 
-/** Whether the name can be read back from the first row and from a list in `$types`. */
+/** Whether a field's name survives being written in the header and in a `$types` list. */
 function isColumnName(name: string): boolean {
   const isPlain = name !== '' && name.trim() === name && !/[,"\p{Cc}]/u.test(name)
   return isPlain && name !== KEY && !/^['$]/.test(name) && !FORMULA.test(name)
@@ -68,10 +63,7 @@ export function isPlainCell(notation: unknown): boolean {
   return typeof notation === 'string' && !isJsonCell(notation) && !FORMULA.test(notation)
 }
 
-/**
- * Values that are not text, or that would change as text: only spaces, or characters that text
- * files cannot contain.
- */
+/** Whether a value needs JSON: it is not text, is only spaces, or has control characters. */
 function isJsonCell(notation: unknown): boolean {
   if (typeof notation !== 'string') return true
   return (notation !== '' && notation.trim() === '') || CONTROLS.test(notation)
@@ -86,9 +78,9 @@ export function untypedText(value: unknown): string | undefined {
 }
 
 /**
- * The cells of a row in the order of `columns`, followed by the one for `$types`.
+ * Returns the cells of a row in the order of `columns`, followed by its `$types` cell.
  *
- * @param parts The entry's values in their notation, by column.
+ * @param parts The entry's values in the export's notation, by column.
  * @param decimal The decimal separator.
  */
 export function typedCells(
@@ -115,29 +107,26 @@ export function typedCells(
 }
 
 /**
- * Formats a date for reading. With the Z at its end, LibreOffice does not convert it to a date of
- * its own, which it would round to 10 ms. Years with more than four digits begin with a sign, like
- * formulas, and stay JSON.
+ * Formats a date as plain ISO 8601. The trailing Z stops LibreOffice from converting it, which
+ * would round it to 10 ms. A year of more than four digits begins with a sign, like a formula, so
+ * such a date stays JSON.
  */
 function dateCell(notation: unknown): string | undefined {
   const date = textNamed('$date', notation)
   return date !== undefined && DATE.test(date) ? date : undefined
 }
 
-/**
- * The text of a notation with this name; undefined for objects with further fields, which are a
- * user's own.
- */
+/** Returns the text of `{[name]: text}`. An object with more fields is user data: undefined. */
 function textNamed(name: string, notation: unknown): string | undefined {
   const fields = (notation ?? {}) as Readonly<Record<string, unknown>>
   const text = fields[name]
   return typeof text === 'string' && Object.keys(fields).length === 1 ? text : undefined
 }
 
-/** JSON never looks like this. The time may be missing, as in dates that people add. */
+/** Matches a date cell, which is never valid JSON. Dates added by hand may lack the time. */
 const DATE = /^\d{4}-\d\d-\d\d(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?Z)?$/
 
-/** Whether a table has the column `$types`. @param names The names of its columns. */
+/** Whether the columns include `$types`, which only our own exports have. */
 export function isExportedTable(names: readonly string[]): boolean {
   return names.includes(TYPES)
 }
@@ -200,8 +189,7 @@ function jsonOf(cell: string, name: string, location: string): unknown {
   const isNumber = /^-?\d+,\d+(?:e[+-]?\d+)?$/i.test(cell)
   const json = isWord ? cell.toLowerCase() : isNumber ? cell.replace(',', '.') : cell
   try {
-    // No digits are lost: exports write whole numbers that exceed a `number` in a notation of their
-    // own.
+    // No digits are lost here, as exports write large integers in a notation of their own.
     return JSON.parse(json)
   } catch {
     throw invalid(
@@ -211,7 +199,7 @@ function jsonOf(cell: string, name: string, location: string): unknown {
   }
 }
 
-/** Formats an expiry time. Spreadsheets would round the number of milliseconds. */
+/** Formats an expiry as a date, because spreadsheets would round a number of milliseconds. */
 export function timeCell(ms: number | undefined): string {
   if (ms === undefined) return ''
   return ms > DATE_MS_MAX ? String(ms) : new Date(ms).toISOString()

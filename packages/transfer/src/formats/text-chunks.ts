@@ -30,7 +30,7 @@ export async function* textChunks(
 }
 
 /**
- * Passes a file to a reader as `textChunks`, and its beginning also as a string.
+ * Calls `read` with the file's `textChunks`, and with its first 64 KiB as a string.
  * @throws CassioError CASSIO_INVALID if the file is empty.
  */
 export async function* withHead<Item>(
@@ -84,7 +84,7 @@ function decoderFor(encoding: string): TextDecoder {
   }
 }
 
-/** Passes text on unchanged. For anything else it throws an error with the line. */
+/** Passes valid UTF-8 text through. For other bytes it throws an error that names the line. */
 class TextChecker {
   /** The beginning of a character that continues in the next piece. */
   private rest: Buffer = Buffer.alloc(0)

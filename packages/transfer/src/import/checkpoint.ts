@@ -5,20 +5,17 @@ import type { StoredValue } from '@cassiopeia/client'
 import { crc32, invalid, sha256Hex } from '@cassiopeia/protocol'
 import { loadJson, removeFile, saveJson } from '../common/output-file'
 
-/**
- * How far an import is. The checksum tells a later run whether its source still begins with the
- * same entries.
- */
+/** The progress of an import. The checksum lets a resumed run detect a changed source. */
 export interface ImportCheckpoint {
-  /** The number of entries, from the first one, that are all in the cluster. */
+  /** The first `done` entries of the source are all in the cluster. */
   readonly done: number
-  /** Checksum of these entries; absent in records of earlier versions. */
+  /** The checksum of those entries; absent in checkpoints of older releases. */
   readonly crc?: number
-  /** The random and other choices of an import of SQL, which a later run must repeat. */
+  /** For an SQL import: its random and other choices, which a resumed run must repeat. */
   readonly origin?: object
 }
 
-/** A later run can continue after every 64th entry, so it repeats at most that many. */
+/** The number of entries between possible checkpoints. */
 const KEEP_EVERY = 64
 
 /**
@@ -40,8 +37,8 @@ export class ImportChecksums {
   }
 
   /**
-   * Adds a page of a collection. All its pages together count as one entry, so no checkpoint lies
-   * between them. One follows the last page, because the collection may have taken long.
+   * Adds a page of a collection. A collection counts as one entry, so no checkpoint lies between
+   * its pages. A checkpoint follows its last page, because importing it again may take long.
    */
   addPage(key: string | Buffer, page: StoredValue, isLast: boolean): void {
     this.crc = crc32(page.bytes, crc32(toBuffer(key), this.crc))
@@ -71,25 +68,25 @@ function toBuffer(text: string | Buffer): Buffer {
 const SAVE_EVERY_MS = 1_000
 
 interface SavedState extends ImportCheckpoint {
-  /** Version 1 has no checksum; its terms contain the file's size and time of change instead. */
+  /** Version 1 has no checksum. Its `terms` include the file's size and mtime instead. */
   readonly version: 1 | 2
   readonly terms: string
 }
 
 /**
- * Records how much of a file has been imported, in FILE.import.json, or in the home directory if
- * the file's directory is not writable.
+ * Records how much of a file has been imported. The checkpoint is FILE.import.json, or a file in
+ * the home directory if the file's directory is not writable.
  */
 export class CheckpointFile {
   private savedMs: number
   /** -1 until a checkpoint was saved or loaded. */
   private savedDone = -1
-  /** Whether the last attempt to save failed in all places. */
+  /** Whether the last save failed for all of `paths`. */
   private isLost = false
 
   constructor(
     private readonly paths: readonly string[],
-    /** The options that must be the same in the run that continues. */
+    /** The import's options, which a run that resumes it must share. */
     private readonly terms: string,
     private readonly termsOfVersion1: string,
     private readonly nowMs: () => number,
@@ -137,15 +134,12 @@ export class CheckpointFile {
     await this.save(checkpoint())
   }
 
-  /**
-   * Saves the state if possible. If no place is writable the import continues, and `canResume`
-   * becomes false.
-   */
+  /** Saves a checkpoint if it has advanced. A failed save only makes `canResume` false. */
   async save(checkpoint: ImportCheckpoint): Promise<void> {
     if (checkpoint.done > Math.max(0, this.savedDone)) await this.begin(checkpoint)
   }
 
-  /** Like `save`, but also if nothing is done yet. */
+  /** Like `save`, but saves even if no entry is done yet. */
   async begin({ done, crc, origin }: ImportCheckpoint): Promise<void> {
     const state = { version: 2, terms: this.terms, done, crc, origin }
     for (const path of this.paths) {

@@ -11,23 +11,23 @@ import { type CheckpointFile, type ImportCheckpoint, ImportChecksums } from './c
 
 export interface ImportOptions {
   readonly request: TransferRequest
-  /** What an earlier run has imported, if it is continued. */
+  /** The checkpoint of the earlier run, if this run resumes it. */
   readonly skip: ImportCheckpoint | undefined
   /** Whether every key occurs only once. Called when the first entries have been read. */
   readonly hasUniqueKeys: () => boolean
   /** Whether to write with the stamps of the file. */
   readonly withStamps: boolean
-  /** Whether to write keys without the fences that the file has. */
+  /** Whether to drop the fencing tokens that the file has for its keys. */
   readonly skipsFences?: boolean | undefined
   /** The time to live of entries without an expiry. */
   readonly ttlMs: number | undefined
-  /** Whether such entries must not get their keyspace's time to live. Called like `hasUniqueKeys`. */
+  /** Whether to bypass the keyspace's default time to live. Called like `hasUniqueKeys`. */
   readonly ignoresDefaultTtl?: (() => boolean) | undefined
-  /** The prefix of all keys in the cluster. */
+  /** A prefix that is added to every key. */
   readonly prefix: string
-  /** When the source was exported, if it is an export. Called when a fence is met. */
+  /** When the source was exported, if it is an export. Called for keys with a fencing token. */
   readonly exportedAtMs?: (() => number | undefined) | undefined
-  /** Records how far the import is. */
+  /** Where the import saves its checkpoints. */
   readonly state: CheckpointFile | undefined
   readonly signal: AbortSignal
   readonly clock: RetryClock
@@ -40,7 +40,7 @@ export interface ImportTotals {
   /** Keys that this run has written. */
   keys: number
   bytes: number
-  /** Entries with the same key as an earlier one, whose value they replaced. */
+  /** Entries that replaced an earlier entry with the same key. */
   repeated: number
   /** Entries that had expired and were not written. */
   expired: number
@@ -57,7 +57,7 @@ export interface ImportResult extends ImportTotals {
   readonly firstRepeated: string | undefined
 }
 
-/** An import has failed after part of its source was written. `cause` is the failure. */
+/** Thrown when an import fails after it has written part of its source. See `cause`. */
 export class PartialImportError extends Error {
   /** Keys that this run and earlier ones have written. */
   readonly imported: number
@@ -69,12 +69,12 @@ export class PartialImportError extends Error {
 }
 
 /**
- * Writes all entries of a source, many concurrently. After an interruption or an error, `state`
- * says up to which entry all of them are in the cluster.
+ * Writes all entries of a source, many concurrently. After an interruption or an error, the
+ * checkpoint in `state` says how many leading entries are safely in the cluster.
  *
  * @param client Undefined for a dry run, which reads everything and writes nothing.
  * @throws CassioError naming the entry that cannot be read or written; as the cause of a
- *   PartialImportError if other entries are already in the cluster.
+ * PartialImportError if other entries are already in the cluster.
  */
 export async function runImport(
   client: TransferClient | undefined,
@@ -108,10 +108,7 @@ class ImportRun {
   private plain: TransferWrite | undefined
   private readonly sums: ImportChecksums | undefined
   private seen: KeySet | undefined
-  /**
-   * The last entry of each key in this batch, until it is written; undefined if every key occurs
-   * only once.
-   */
+  /** By key: the batch's last entry, until it is written. Undefined if keys are unique. */
   private latest: Map<string, TransferRecord> | undefined
   private number = 0
   private readonly sequence = new PageSequence()
@@ -166,9 +163,7 @@ class ImportRun {
     this.totals.complete = true
   }
 
-  /**
-   * Waits for the writes in progress, as they may still succeed, and records how far the import is.
-   */
+  /** Waits for the writes in progress, which may still succeed, then saves a checkpoint. */
   async drain(): Promise<void> {
     const { state } = this.options
     this.retryPolicy.stop()
@@ -179,8 +174,8 @@ class ImportRun {
   }
 
   /**
-   * Only the last entry of each key in a batch is written. Writes to one key must wait for each
-   * other, so a wrong --key column would cost a round trip for each row.
+   * Finds each key's last entry in a batch; only that entry is written. Writes to one key wait for
+   * each other, so a --key column with few values would otherwise cost a round trip per row.
    */
   private latestOf(records: readonly TransferRecord[]): Map<string, TransferRecord> {
     const { prefix } = this.options
@@ -242,7 +237,7 @@ class ImportRun {
     return undefined
   }
 
-  /** Pages are written one after the other. A later run begins again at the first one. */
+  /** Writes one page of a collection. Pages go in sequence, and a resumed run restarts at 0. */
   private async takePage(record: TransferRecord): Promise<void> {
     const { client, totals, sums, retryPolicy } = this
     const { skip, prefix, request, withStamps } = this.options
@@ -318,7 +313,11 @@ class ImportRun {
     return this.options.skipsFences === true ? undefined : fence
   }
 
-  /** New tokens must also exceed those whose holders had not written yet when the export began. */
+  /**
+   * Returns the writer for keys with fencing tokens, once the cluster's clock has passed the time
+   * of the export. New tokens then also exceed those whose holders had not yet written at that
+   * time.
+   */
   private async fences(): Promise<FenceWriter> {
     const { clock, exportedAtMs } = this.options
     this.fenceWriter ??= new FenceWriter(this.client as CassioClient, (ms) => clock.pause(ms))

@@ -30,14 +30,14 @@ export interface VerifyOptions {
   readonly request: TransferRequest
   readonly withStamps: boolean
   /**
-   * Whether every key occurs only once. Otherwise only the last entry of a key counts. Called when
-   * the first entries have been read, like `knowsExpiry`.
+   * Whether every key occurs only once. If not, only a key's last entry is compared. Like
+   * `knowsExpiry`, this is called once the first entries have been read.
    */
   readonly hasUniqueKeys: () => boolean
   /** Whether an entry without an expiry must have none in the cluster either. */
   readonly knowsExpiry: () => boolean
   readonly prefix: string
-  /** Also find keys with this prefix that only the cluster has. */
+  /** If set, also report keys with this prefix that only the cluster has. */
   readonly extra: { readonly prefix: () => string | Buffer } | undefined
   readonly signal: AbortSignal
   readonly clock: RetryClock
@@ -56,10 +56,7 @@ export interface VerifyTotals {
   complete: boolean
 }
 
-/**
- * Compares the entries of a source with the cluster: values, expiry times and, if requested,
- * stamps.
- */
+/** Compares a source's entries with the cluster: values, expiry times and optionally stamps. */
 export async function runVerify(
   client: TransferClient,
   batches: RecordBatches,
@@ -77,11 +74,11 @@ class VerifyRun {
   private readonly retryPolicy: RetryPolicy
   private readonly inFlight: InFlightCalls
   private seen: KeySet | undefined
-  /** Differences by key, while a later entry may still replace them. */
+  /** Differences by key, held back because a later entry for the key may replace them. */
   private held: Map<string, Difference> | undefined
   private number = 0
   private readonly sequence = new PageSequence()
-  /** The pages of the current collection so far. */
+  /** The digest of the current collection's pages so far. */
   private digest: CollectionDigest | undefined
 
   constructor(
@@ -109,8 +106,7 @@ class VerifyRun {
         if (record.page !== undefined && !this.addPage(record)) continue
         const key = keyOf(record)
         const id = keyId(key)
-        // Requests for the same key wait for each other, so only the last entry of the batch is
-        // compared.
+        // Compare only a key's last entry in the batch, as requests for one key run in sequence.
         if (latest !== undefined && latest.get(id) !== record) continue
         const isRepeated = this.seen !== undefined && this.seen.add(key) === undefined
         if (record.expiresAtMs !== undefined && record.expiresAtMs <= wallMs()) {
@@ -139,7 +135,7 @@ class VerifyRun {
     }
   }
 
-  /** @returns whether the collection is complete. */
+  /** Adds a page to the digest. @returns whether it was the collection's last page. */
   private addPage(record: TransferRecord): boolean {
     const { bytes } = record.value as StoredValue
     this.sequence.check(record)
@@ -186,7 +182,7 @@ class VerifyRun {
       return this.report({ kind: 'value', key, file, cluster: 'a large collection' })
     }
     const found = entry.value as StoredValue
-    // In a table an object's fields have the order of the columns.
+    // A source other than an export may order an object's fields differently.
     const isSame = hasUniqueKeys() ? isSameStored : isSameValue
     if (!isSame(found, expected)) {
       const { kind, bytes } = found
@@ -197,7 +193,7 @@ class VerifyRun {
     }
   }
 
-  /** Stamps are not compared, because an import cannot keep that of a collection in pages. */
+  /** Compares a collection's items, but not its stamp, which a paged import cannot preserve. */
   private async compareItems(
     key: string | Buffer,
     expected: CollectionDigest,
@@ -243,7 +239,7 @@ function timeText(ms: number | undefined): string {
   return ms === undefined ? 'never' : new Date(ms).toISOString()
 }
 
-/** A node fills an empty tag when it writes, and earlier versions have exported such stamps. */
+/** A node replaces a stamp's all-zero tag when it writes. Old exports may have such stamps. */
 function isStampOf(stored: string, given: string | undefined): boolean {
   const time = given?.replace(/-0{16}$/, '-')
   return stored === given || (time !== undefined && time !== given && stored.startsWith(time))

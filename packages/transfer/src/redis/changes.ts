@@ -8,9 +8,9 @@ export interface ChangeHandlers {
 }
 
 /**
- * Reports which keys of a Redis change, using the messages that it sends to clients with a cache
- * (CLIENT TRACKING, from Redis 6). A message contains only the key's name, not the database. It is
- * sent when a key is written, deleted, evicted or expires.
+ * Reports which keys of a Redis change, using its invalidation messages for client-side caching
+ * (CLIENT TRACKING, from Redis 6). Redis sends one when a key is written, deleted, evicted or
+ * expires. The message has only the key's name, not its database.
  */
 export class ChangeFeed {
   private constructor(private readonly connection: RedisConnection) {}
@@ -24,8 +24,8 @@ export class ChangeFeed {
     connection.onPush = (message) => take(message, handlers)
     try {
       await connection.call('HELLO', '3')
-      // Redis limits its buffers only for subscribers. Without a subscription, an import that
-      // stalls would fill the memory of Redis.
+      // Subscribe, because Redis limits output buffers only for subscribers. Otherwise a stalled
+      // import could fill the memory of Redis.
       await connection.call('SUBSCRIBE', '__redis__:invalidate').catch(ifRefused(null))
       await connection.call('CLIENT', 'TRACKING', 'ON', 'BCAST')
       return new ChangeFeed(connection)
@@ -37,12 +37,12 @@ export class ChangeFeed {
   }
 
   /**
-   * Resolves when all changes have been reported that Redis acknowledged before this call.
+   * Resolves once every change that Redis acknowledged before this call has been reported.
    * @throws CassioError
    */
   async caughtUp(): Promise<void> {
-    // Redis sends these messages at the end of a round of its event loop, after the replies. The
-    // second PING is answered in a later round, so all earlier messages have arrived.
+    // Redis sends invalidations at the end of an event loop pass, after the replies. The second
+    // PING is answered in a later pass, so all earlier invalidations have arrived by then.
     await this.connection.call('PING')
     await this.connection.call('PING')
   }

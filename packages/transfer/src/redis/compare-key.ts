@@ -14,7 +14,7 @@ export interface KeyComparison {
 }
 
 /**
- * Compares what Redis has with a key of the cluster.
+ * Compares a value that was read from Redis with the cluster's key `name`.
  * @returns undefined if the cluster does not have the key.
  */
 export async function compareKey(
@@ -48,7 +48,7 @@ export async function compareKey(
 function isSame(a: StoredValue, b: StoredValue): boolean {
   if (a.kind !== b.kind) return false
   if (a.bytes.equals(b.bytes)) return true
-  // The times in consumer groups are computed from ages, so they differ a little in each read.
+  // A stream's consumer times are computed from ages, so its bytes differ in each read.
   const isStream = ({ bytes }: StoredValue) => bytes[ITEMS_TYPE_AT] === DataType.stream
   if (a.kind !== 'dataType' || !isStream(a) || !isStream(b)) return false
   return new CollectionDigest().add(a.bytes).equals(new CollectionDigest().add(b.bytes))

@@ -13,7 +13,6 @@ export interface Login {
   readonly password: string | undefined
 }
 
-/** An error reply of Redis. */
 export class RedisErrorReply extends Error {
   /** The first word, such as `NOPERM`. */
   readonly word: string
@@ -24,12 +23,10 @@ export class RedisErrorReply extends Error {
   }
 }
 
-/** Errors that pass soon: Redis loads its data, runs a script, or looks for its master. */
+/** Transient errors: Redis is loading its data, running a script, or looking for its master. */
 const TRANSIENT = new Set(['LOADING', 'BUSY', 'TRYAGAIN', 'MASTERDOWN', 'CLUSTERDOWN'])
 const LOGIN = new Set(['NOAUTH', 'WRONGPASS'])
-/**
- * The longest wait for a reply. Redis serves no client while it runs a slow command of another one.
- */
+/** A long timeout, because another client's slow command blocks all of Redis. */
 const REPLY_TIMEOUT_MS = 30_000
 const KEEP_ALIVE_MS = 10_000
 const TYPE_MAPPING = Object.freeze({ [RESP_TYPES.BLOB_STRING]: Buffer })
@@ -43,10 +40,7 @@ interface Waiting {
   readonly reject: (error: unknown) => void
 }
 
-/**
- * A connection to a Redis. Commands of one turn are sent together, and their replies arrive in the
- * same order.
- */
+/** A pipelined connection to Redis. Commands of one event loop turn are sent in one write. */
 export class RedisConnection {
   /** Called with each message that is not a reply to a command. */
   onPush: (message: readonly Reply[]) => void = () => {}
@@ -108,8 +102,8 @@ export class RedisConnection {
 
   /**
    * Sends a command.
-   * @throws RedisErrorReply; CassioError CASSIO_CONNECTION when the connection is lost, or another
-   *   error that may pass.
+   * @throws RedisErrorReply; CassioError if the connection is lost, the login fails, or Redis is
+   * busy.
    */
   call(...words: readonly (string | Buffer)[]): Promise<Reply> {
     if (this.failure !== undefined) return Promise.reject(this.failure)
@@ -170,7 +164,6 @@ export class RedisConnection {
   }
 }
 
-/** Sends commands to a Redis. */
 export interface RedisCaller {
   call(...words: readonly (string | Buffer)[]): Promise<Reply>
 }

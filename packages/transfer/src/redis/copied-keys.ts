@@ -10,12 +10,12 @@ const FINGERPRINT_BYTES = 8
 const READ_BYTES = 1024 * 1024
 
 /**
- * Records in a file which keys an import has written, 8 bytes for each. With it, an import that
- * continues later, perhaps after days, can tell keys that were deleted in Redis from keys that only
- * ever existed in the cluster.
+ * Records which keys an import has written, in a file with 8 bytes per key. A later run, perhaps
+ * days later, can then tell keys that were deleted in Redis from keys that only ever existed in the
+ * cluster.
  *
- * A key is recorded before it is written to the cluster. Only a power failure of this machine can
- * lose the record.
+ * A key is recorded before it is written to the cluster. The file is not synced, so a power failure
+ * of this machine can lose records.
  */
 export class CopiedKeys {
   private keys = new KeySet()
@@ -46,7 +46,7 @@ export class CopiedKeys {
     return this.keys.has(key)
   }
 
-  /** Resolves when the key is in the file. Keys of one turn are written together. */
+  /** Resolves when the key is in the file. Keys added in one event loop turn share a write. */
   add(key: Buffer): Promise<void> | undefined {
     const fingerprint = this.keys.add(key)
     if (fingerprint === undefined) return this.saving
@@ -108,7 +108,7 @@ export class CopiedKeys {
   }
 }
 
-/** The file for an import's keys. Each source, cluster and prefix has its own. */
+/** Returns the path of the `CopiedKeys` file. Each source, cluster and prefix has its own. */
 export function copiedKeysPath(
   { host, port, database }: SourceAddress,
   clusterId: string,

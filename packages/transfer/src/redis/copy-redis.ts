@@ -22,46 +22,42 @@ import {
 } from './source'
 
 /**
- * Copies a Redis into the cluster while clients write to it.
+ * Copies a Redis into the cluster while clients keep writing to Redis.
  *
  * 1. Before anything is read, Redis is asked to report which keys change (`ChangeFeed`).
- * 2. SCAN lists all keys, and each is read and written.
- * 3. A key that changes is read and written again, whether or not it was copied before. No key is
- *    copied twice at the same time, so its last state wins (`KeyQueue`).
+ * 2. A pass lists all keys with SCAN, and copies each.
+ * 3. A key that changes is copied again. Two copies of one key never overlap in time, so its last
+ *    state wins (`KeyQueue`).
  *
- * Reports of changes may be lost when a connection breaks, or while no import runs. Then another
- * pass compares all keys with those of the cluster. It also asks Redis for each key that was copied
- * (`CopiedKeys`), as it may have been deleted.
+ * Reports of changes may be lost when a connection breaks, or while no import runs. Another pass
+ * then compares all keys with the cluster. To find deletions, that pass also asks Redis for each
+ * key that was copied earlier (`CopiedKeys`). If Redis cannot report changes at all, passes are
+ * repeated.
  *
- * If Redis does not report changes, such passes are repeated.
- *
- * A large collection is read in pages, which are not of one moment. If it changes meanwhile, step 3
- * copies it again, so the copy is exact once Redis' clients have stopped writing to it.
+ * A large collection is read in pages, which are not a snapshot. If it changes meanwhile, step 3
+ * copies it again, so the copy is exact once clients have stopped writing to Redis.
  */
 export interface RedisCopyOptions {
   readonly login: Login
   readonly request: TransferRequest
-  /** The prefix of all keys in the cluster. */
+  /** A prefix that is added to every key. */
   readonly prefix: string
   /** End when all keys are copied, instead of following changes. */
   readonly once: boolean
   readonly copied: CopiedKeys
-  /**
-   * Aborted to end the import. If all keys have been copied once, changes up to then are copied,
-   * too.
-   */
+  /** Ends the import. If the first pass is complete, pending changes are copied first. */
   readonly signal: AbortSignal
   readonly clock: RetryClock
   readonly onProgress: (progress: () => Progress) => void
   /** Called once, when all keys have been copied. */
   readonly onCopied: (followsChanges: boolean) => void
-  /** Called repeatedly after that. */
+  /** Called repeatedly after `onCopied`, while changes are followed. */
   readonly onFollowed: (status: FollowStatus) => void
   readonly onNote: (text: string) => void
 }
 
 export interface FollowStatus {
-  /** The age of the newest state of Redis that the cluster has completely. */
+  /** The replication lag: the cluster has every change that is older than this. */
   readonly behindMs: number
   readonly changes: number
 }
@@ -76,7 +72,7 @@ export interface RedisCopyTotals {
   changes: number
   /** Whether all keys were copied. */
   complete: boolean
-  /** The duration of that copy. */
+  /** How long the first complete pass took. */
   copyMs: number
   /** The cluster has all changes up to this time, in milliseconds of `clock`. */
   upToMs: number
@@ -102,7 +98,7 @@ export class RedisCopy {
   private readonly work = new KeyQueue((...job) => this.attempt(...job))
   private feed: ChangeFeed | undefined
   private reportsChanges = true
-  /** Keys may differ from Redis although no change was reported. */
+  /** Whether keys may differ from Redis without a reported change, so that a pass is due. */
   private needsPass = true
   /** An earlier pass or run may already have copied the listed keys. */
   private mayHaveCopies: boolean
@@ -138,8 +134,7 @@ export class RedisCopy {
         onNote('Comparing all keys one last time. Press Ctrl-C again to stop immediately.')
       while (!(await this.step()));
     } catch (error) {
-      // After an interruption errors are not worth waiting for; `upToMs` says how far the copy is
-      // complete.
+      // After an interruption, errors are dropped: `upToMs` says how far the copy is complete.
       if (!signal.aborted) throw error
     } finally {
       signal.removeEventListener('abort', stop)
@@ -230,8 +225,8 @@ export class RedisCopy {
   private readonly isCancelled = (): boolean => this.options.signal.aborted && !this.isFinishing
 
   /**
-   * @returns false when Redis may have been restarted in between, which makes SCAN's cursors
-   *   invalid.
+   * Queues all keys. Returns false if cancelled, or after a reconnect: a restarted Redis would not
+   * know the SCAN cursor.
    */
   private async list(): Promise<boolean> {
     const { onProgress } = this.options
@@ -265,7 +260,7 @@ export class RedisCopy {
       onNote(
         `Redis no longer has ${gone} of the ${all} keys that were copied. They stay in the cluster; --verify --extra lists them.`,
       )
-      // These keys now belong to the cluster. Another pass records the remaining ones again.
+      // Keep the missing keys for good. Another pass records the keys that Redis still has.
       copied.forget()
       this.needsPass = true
       return
@@ -295,7 +290,7 @@ export class RedisCopy {
     const wasCopied = copied.has(key)
     if (found === undefined || 'left' in found) {
       this.left.note(key, found?.left)
-      // A key that Redis does not show may be unchanged.
+      // A key that has moved or is denied to us may still exist unchanged, so keep its copy.
       const isHidden = found?.left.what === 'moved' || found?.left.what === 'denied'
       if (wasCopied && !isHidden) await this.remove(name)
       return
@@ -313,7 +308,7 @@ export class RedisCopy {
       const reason = reasonOf(error)
       if (reason === undefined) throw error
       this.left.note(key, reason)
-      // The earlier copy is outdated.
+      // The new value cannot be stored, so delete the outdated copy.
       if (wasCopied) await this.remove(name)
       return
     }
@@ -360,7 +355,7 @@ export class RedisCopy {
         this.pagedBytes += page.length
         if (!this.totals.complete) this.options.onProgress(this.progress)
       }
-      // Without any page, the key was deleted just now.
+      // No pages at all means that the key has just been deleted in Redis.
       await (bytes > 0 ? staged.commit(expiry) : target.del(name, request))
       return bytes
     } finally {
@@ -386,10 +381,10 @@ export function takesPages(target: CopyTarget): boolean {
   return featureLevelOf(target.clusterMap()) >= FeatureLevel.largeCollections
 }
 
-/** A key that is replaced while its pages are read is begun at most this often. */
+/** Limits the restarts for a key that keeps being replaced while its pages are read. */
 const REPLACEMENTS_MAX = 16
 
-/** Repeats work on a key that is replaced in Redis meanwhile. */
+/** Runs `work` again if it fails because its key was replaced in Redis meanwhile. */
 export async function whileReplaced<Result>(work: () => Promise<Result>): Promise<Result> {
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -407,7 +402,7 @@ export function reasonOf(error: unknown): Reason | undefined {
   return error.code === 'CASSIO_KEY_TOO_LARGE' ? { what: 'key' } : undefined
 }
 
-/** Turns a final refusal by Redis into an error with a code. */
+/** Turns an error reply of Redis into a CassioError. Other errors pass unchanged. */
 export function readable(error: unknown): unknown {
   if (!(error instanceof RedisErrorReply)) return error
   return new CassioError(

@@ -2,9 +2,9 @@ import type { CopyTarget } from '../common/client'
 import type { CopiedKeys } from './copied-keys'
 import type { RedisSource } from './source'
 
-/** Keys for which Redis is asked at the same time. */
+/** How many keys are looked up in Redis at a time. */
 const BATCH_KEYS = 1_000
-/** With fewer missing keys they are always taken for deletions. */
+/** Fewer missing keys than this always count as deletions; see `hasLostItsData`. */
 const LOST_MIN = 100
 
 export interface DeletionSearch {
@@ -56,8 +56,8 @@ export async function findDeleted(
 }
 
 /**
- * Whether Redis has probably lost its data, instead of some keys being deleted: it was restarted
- * without its data, or emptied, perhaps after the switch. The cluster may then have the only copy.
+ * Whether so many keys are gone that Redis was probably emptied, or restarted without its data. The
+ * cluster may then have the only copy, so these keys must not be deleted there.
  */
 export function hasLostItsData({ copied, gone }: Missing): boolean {
   return gone >= LOST_MIN && gone > copied / 2

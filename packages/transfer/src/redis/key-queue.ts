@@ -1,10 +1,10 @@
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** Keys that are processed concurrently. */
+/** How many keys are processed concurrently. */
 const RUNNING_MAX = 1_024
-/** Listing more keys pauses while this many wait. Changed keys are always accepted. */
+/** Listing keys pauses while this many are waiting. Changed keys are always accepted. */
 const WAITING_MAX = 4_096
-/** The total size of the values in memory. One larger value is always allowed. */
+/** Limits the total size of the values in memory. A larger value may run alone. */
 const BYTES_MAX = 32 * 1024 * 1024
 
 interface Job {
@@ -12,9 +12,7 @@ interface Job {
   /** Whether the key was added because it has changed. */
   readonly isChange: boolean
   readonly epoch: number
-  /**
-   * Set if the key was added again while it is processed: the value that was read may be outdated.
-   */
+  /** The next job, if the key was added again while this job ran and may have read stale data. */
   again: Job | undefined
 }
 
@@ -38,7 +36,7 @@ interface Barrier {
  */
 export class KeyQueue {
   private waiting = new KeyMap<Job>()
-  /** The same iterator is used throughout, as a new one would have to skip all removed entries. */
+  /** One iterator is kept, because each new one would have to skip all deleted entries. */
   private queue: Iterator<[string, Job]> = this.waiting.entries()
   private readonly running = new KeyMap<Job>()
   /** The number of unfinished jobs by epoch. Each call of `done` begins a new epoch. */
@@ -90,7 +88,7 @@ export class KeyQueue {
     await new Promise<void>((resolve, reject) => this.barriers.push({ epoch, resolve, reject }))
   }
 
-  /** Starts no more work, and resolves pending calls. Resolves when no work is in progress. */
+  /** Starts no more work, and releases all waiters. Resolves when no work is in progress. */
   async stop(): Promise<void> {
     this.isStopped = true
     this.waiting.clear()

@@ -6,7 +6,7 @@ export type Reason =
   | { readonly what: 'large' | 'key' | 'denied' | 'moved' }
 
 const EXAMPLES_MAX = 3
-/** Further keys are only counted, perhaps more than once. */
+/** Limits the keys remembered per reason. Further keys are only counted, perhaps twice. */
 const KEYS_MAX = 100_000
 
 /** The keys that were skipped for one reason. */
@@ -26,7 +26,7 @@ interface Group {
 export class SkippedKeys {
   private readonly groups = new Map<string, Group>()
 
-  /** @param reason Undefined if the key is now copied completely. */
+  /** Records why a key was skipped. An undefined `reason` means that it has now been copied. */
   note(key: Buffer, reason: Reason | undefined): void {
     if (reason === undefined && this.groups.size === 0) return
     const id = key.toString('latin1')

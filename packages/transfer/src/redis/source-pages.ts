@@ -8,18 +8,18 @@ const FIRST_ITEMS = 8
 const GROWTH = 4
 
 interface CollectionType {
-  /** The command that reads it whole, without the key. */
+  /** The command that reads the whole collection, without its key argument. */
   readonly whole: readonly [string, ...string[]]
-  /** The command that counts its items. */
+  /** The command that counts the items. */
   readonly count: string
-  /** The command that reads it by a cursor. Lists have none. */
+  /** The command that reads the collection by a cursor. Without one, it is read by index. */
   readonly scan?: string
   /** How many parts of a reply make one item. */
   readonly step: number
   readonly store: (parts: readonly Buffer[]) => Buffer
 }
 
-/** The collections of Redis by the name of their type, except for streams. */
+/** How to read each type of Redis collection, except streams. */
 export const COLLECTION_TYPES: ReadonlyMap<string, CollectionType> = new Map<
   string,
   CollectionType
@@ -27,7 +27,8 @@ export const COLLECTION_TYPES: ReadonlyMap<string, CollectionType> = new Map<
   ['hash', { whole: ['HGETALL'], count: 'HLEN', scan: 'HSCAN', step: 2, store: storedHash }],
   ['list', { whole: ['LRANGE', '0', '-1'], count: 'LLEN', step: 1, store: storedList }],
   ['set', { whole: ['SMEMBERS'], count: 'SCARD', scan: 'SSCAN', step: 1, store: storedSet }],
-  // ZSCAN would return the members in no order, and each would change other counts of ranks.
+  // Read in order, not by ZSCAN: in random order, each member would update different rank counts
+  // when it is stored.
   [
     'zset',
     { whole: ['ZRANGE', '0', '-1', 'WITHSCORES'], count: 'ZCARD', step: 2, store: sortedSetOf },
@@ -35,8 +36,9 @@ export const COLLECTION_TYPES: ReadonlyMap<string, CollectionType> = new Map<
 ])
 
 /**
- * Reads a collection in pages, each a small collection. If it changes meanwhile, items may be
- * missing or come twice. HSCAN and SSCAN may also repeat items while Redis resizes a table.
+ * Reads a collection in pages, each encoded as a small collection. If the collection changes
+ * meanwhile, items may be missing or repeated. HSCAN and SSCAN may also repeat items while Redis
+ * resizes a hash table.
  */
 export async function* sourcePages(
   source: RedisCaller,

@@ -9,7 +9,7 @@ type Head = Parameters<typeof storedStreamWithGroups>[0]
 const ID_PART_MAX = 2n ** 64n - 1n
 const NO_ID: StreamId = Object.freeze({ ms: 0n, sequence: 0n })
 
-/** Reads a stream of a Redis, with its consumer groups, whole or in parts. */
+/** Reads a Redis stream with its consumer groups, either whole or in pages. */
 export class SourceStream {
   constructor(
     private readonly source: RedisCaller,
@@ -33,8 +33,8 @@ export class SourceStream {
   }
 
   /**
-   * Returns pages: the entries up to the present last one, and then the groups.
-   * @param size Gets the size of a page, and returns how many entries the next one should have.
+   * Yields pages: first the entries up to the current last id, then the consumer groups.
+   * @param size Is given the previous page, and returns how many entries to ask for next.
    */
   async *pages(size: (page?: Buffer, count?: number) => number): AsyncGenerator<Buffer, void> {
     const { head, hasGroups } = await this.info()
@@ -48,7 +48,7 @@ export class SourceStream {
         yield page
       }
     }
-    // The stream may have no entries.
+    // Always yield the stream's metadata, since it may have no entries.
     yield storedStreamWithGroups(head, [], [])
     for (const group of hasGroups ? await this.groups() : []) {
       const pageOf = (parts: Pick<StoredGroup, 'consumers' | 'pending'>) =>
@@ -58,7 +58,7 @@ export class SourceStream {
         yield pageOf({ consumers: all.slice(at, at + PAGE_ITEMS), pending: [] })
       }
       for await (const part of this.pending(group.name, all)) {
-        // A page has only the consumers of its pending entries, and numbers them itself.
+        // A page lists only the consumers that own its pending entries, so renumber the owners.
         const owners = [...new Set(part.map(({ owner }) => owner))]
         const numbers = new Map(owners.map((owner, number) => [owner, number]))
         const pending = part.map((each) => ({ ...each, owner: numbers.get(each.owner)! }))
@@ -102,7 +102,7 @@ export class SourceStream {
     }))
   }
 
-  /** @param consumers Gets those that were created since they were read. */
+  /** Yields a group's pending entries in pages. Appends any new consumers to `consumers`. */
   private async *pending(
     group: Buffer,
     consumers: StoredGroup['consumers'][number][],
@@ -136,7 +136,7 @@ function factsOf(reply: Reply): ReadonlyMap<string, Reply> {
   return new Map(parts.flatMap((name, i) => (i % 2 === 0 ? [[String(name), parts[i + 1]!]] : [])))
 }
 
-/** Redis reports ages, which are right by any clock. */
+/** Converts an age, as Redis reports it, to a time on this machine's clock. */
 function timeBefore(ageMs: number): number {
   return Math.max(0, Date.now() - ageMs)
 }

@@ -11,7 +11,7 @@ export interface SourceAddress {
 }
 
 const PORT_DEFAULT = 6_379
-/** Clients of Valkey use their own scheme. */
+/** Also accepts valkey://, which clients of Valkey use. */
 const SCHEME = /^(?:redis|valkey)(s?):\/\//i
 
 export function isSourceUrl(text: string): boolean {

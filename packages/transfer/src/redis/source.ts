@@ -6,7 +6,6 @@ import type { Reason } from './skipped-keys'
 import { COLLECTION_TYPES, sourcePages } from './source-pages'
 import { SourceStream } from './source-stream'
 
-/** A value that was read from Redis. */
 export interface SourceValue {
   readonly value: StoredValue
   /** Milliseconds since 1970 by the clock of this machine. */
@@ -32,13 +31,13 @@ export interface SourcePage {
 
 export const SCAN_START = '0'
 const PAGE_KEYS = '1000'
-/** In the memory of Redis, small items take many times their size. */
+/** The largest MEMORY USAGE to read whole. Small items take many times their size in Redis. */
 const READ_BYTES_MAX = 16 * VALUE_BYTES_MAX
-/** A collection that takes more of the memory of Redis is read in pages, if that is possible. */
+/** A collection with a larger MEMORY USAGE is read in pages, if the cluster supports that. */
 const WHOLE_BYTES_MAX = 4 * DATA_TYPE_BYTES_MAX
-/** An item is assumed to take this much of it if Redis does not say. */
+/** The assumed memory per item, if Redis does not support MEMORY USAGE. */
 const ITEM_BYTES = 128
-/** Smaller differences between the clocks are ignored, as a request may take that long. */
+/** A smaller clock offset is ignored, because the request that measures it may take as long. */
 const SAME_CLOCK_MS = 1_000
 
 /**
@@ -46,10 +45,7 @@ const SAME_CLOCK_MS = 1_000
  * would have stored for a Redis client. After a lost connection the next command opens a new one.
  */
 export class RedisSource {
-  /**
-   * Increases with each connection. Redis may have been restarted in between, and earlier cursors
-   * are then invalid.
-   */
+  /** Counts connections. After a reconnect Redis may have restarted, which voids SCAN cursors. */
   connections = 0
   /** How far the clock of Redis is ahead of this machine's. */
   clockAheadMs = 0
@@ -74,10 +70,7 @@ export class RedisSource {
     return (await this.call('DBSIZE')) as number
   }
 
-  /**
-   * Also true if Redis refuses to answer, for example because the key has moved to another node of
-   * a Redis Cluster.
-   */
+  /** Whether the key exists. Also true if Redis refuses to say, as for a key that has moved. */
   async has(key: Buffer): Promise<boolean> {
     return (await this.call('EXISTS', key).catch(ifRefused(1))) !== 0
   }
@@ -95,10 +88,10 @@ export class RedisSource {
   }
 
   /**
+   * Reads a key with its expiry. Returns undefined if the key does not exist.
+   *
    * @param reserve Waits until a value of about this size fits into memory.
    * @param mayPage Whether the caller can take a collection in pages.
-   *
-   * @returns undefined when the key does not exist.
    */
   async read(
     key: Buffer,
@@ -167,11 +160,11 @@ export class RedisSource {
     const time = await connection.call('TIME').catch(ifRefused(null))
     if (time === null) return
     const aheadMs = Math.round(wallMsOf(time) - (fromMs + Date.now()) / 2)
-    // A known difference is kept, as expiry times that were copied before are compared with it.
+    // Keep the offset stable, so that expiry times that were copied earlier still compare equal.
     if (Math.abs(aheadMs - this.clockAheadMs) > SAME_CLOCK_MS) this.clockAheadMs = aheadMs
   }
 
-  /** @returns null when the key does not exist. */
+  /** Returns a key's expiry time; undefined if it has none, and null if it does not exist. */
   private async expiryOf(key: Buffer): Promise<number | undefined | null> {
     if (this.hasExpireTime) {
       try {
@@ -193,7 +186,7 @@ export class RedisSource {
     return Math.min(EXPIRY_MS_MAX, Math.max(1, expiryMs))
   }
 
-  /** @returns 0 if Redis does not support the command. */
+  /** Returns the key's MEMORY USAGE, or 0 if Redis does not support that command. */
   private async memoryOf(key: Buffer): Promise<number> {
     if (!this.hasMemoryUsage) return 0
     try {

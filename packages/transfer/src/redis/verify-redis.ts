@@ -32,13 +32,10 @@ export interface RedisVerifyOptions {
   readonly onProgress: (progress: () => Progress) => void
 }
 
-/**
- * A key that is written during the comparison differs for a moment. It only counts if it still
- * differs after this many comparisons.
- */
+/** A key that is being written differs briefly, so it must differ this many times to count. */
 const COMPARISONS = 4
 const COMPARE_AGAIN_MS = 500
-/** Before version 7.0 Redis reports only the remaining time to live. */
+/** The tolerance for expiry times. Before 7.0, Redis reports only the remaining time to live. */
 const SAME_EXPIRY_MS = 1_000
 
 /** Compares all keys of a Redis with those of the cluster. */
@@ -46,7 +43,7 @@ export class RedisVerify {
   /** The number of keys of Redis that were compared. */
   compared = 0
   readonly left = new SkippedKeys()
-  /** By key, as named in Redis. */
+  /** The differences found, by the key's name in Redis. */
   readonly differences = new KeyMap<RedisDifference>()
   private bytes = 0
   private readonly source: RedisSource
@@ -155,7 +152,7 @@ export class RedisVerify {
       if (!('value' in found)) return 'missing'
       const { kind, bytes } = found.value
       if (bytes.length <= valueBytesMax(ValueKind[kind], VALUE_BYTES_DEFAULT)) return 'missing'
-      // Nodes accept values of this size only if they are configured to.
+      // Nodes refuse a value this large by default, so report it as skipped rather than missing.
       this.left.note(key, { what: 'large' })
       return undefined
     }

@@ -5,18 +5,18 @@ import { insertOf, sizeOf, type TablePlan } from './plan-import'
 
 type Row = readonly SqlValue[]
 
-/** Leaves some of a transaction's 1,024 keys for what a write stores besides its rows. */
+/** A transaction may have 1,024 keys, and a write stores some keys besides its rows. */
 const BATCH_ROWS_MAX = 1_000
-/** A request and a write may have 1 MiB each. */
+/** Stays well below 1 MiB, which is the limit for both a request and a write. */
 const BATCH_BYTES_MAX = 768 * 1024
 
 /**
- * Inserts the rows of one table, a batch in each write.
+ * Inserts the rows of one table, one batch per write.
  *
- * A batch can be sent any number of times. Every row has its primary key, so a second INSERT fails.
- * Then the rows that the table has with the same values are left out, and the others are sent
- * again. That covers a lost answer, a resumed import, and a file that is imported twice. A row that
- * conflicts with other values is an error, unless `replaces` is set.
+ * A batch can safely be sent any number of times. Every row includes its primary key, so a second
+ * INSERT fails. The rows that the table already has with the same values are then left out, and the
+ * rest are sent again. That covers a lost answer, a resumed import, and a file that is imported
+ * twice. A row that conflicts with a different row is an error, unless `replaces` is set.
  */
 export class RowCopier {
   private readonly insert: string
@@ -39,7 +39,6 @@ export class RowCopier {
       `AND (${columns}) IS (${values.map((value) => `${value} COLLATE BINARY`)})`
   }
 
-  /** Divides rows into batches. */
   *batchesOf(rows: Iterable<Row>): Generator<Row[]> {
     let batch: Row[] = []
     let bytes = 0
@@ -62,7 +61,7 @@ export class RowCopier {
     return results[0]!.rows.length > 0
   }
 
-  /** @returns how many of the rows the table had already. */
+  /** Inserts a batch, and splits it if it fails. Returns how many rows were already there. */
   async copy(rows: readonly Row[]): Promise<number> {
     if (rows.length === 0) return 0
     try {
@@ -88,8 +87,7 @@ export class RowCopier {
   }
 
   /**
-   * Lets AUTOINCREMENT continue after a number whose row was deleted, by a write that inserts and
-   * deletes such a row.
+   * Advances AUTOINCREMENT past `lastId` by inserting and deleting a row with that id.
    * @param sample A row that the table does not have yet.
    */
   async skipIds(lastId: SqlValue, sample: Row): Promise<void> {

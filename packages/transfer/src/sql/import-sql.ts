@@ -22,13 +22,13 @@ import { checkSize, type ImportPlan, planImport, sizeOf, type TablePlan } from '
 import { Staging, type StagingOrigin } from './staging'
 
 export interface SqlImportOptions extends FileOptions {
-  /** Whether a row replaces those of the cluster with which it conflicts. */
+  /** Whether an imported row replaces the existing rows that it conflicts with. */
   readonly replaces: boolean
-  /** Stops after the checks. */
+  /** Whether to stop after the checks, without writing. */
   readonly isPlan: boolean
   readonly state: CheckpointFile | undefined
   readonly resumes: boolean
-  /** The time for each write. */
+  /** The time limit of each write. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
   readonly clock: RetryClock
@@ -48,7 +48,7 @@ export interface SqlImportTotals {
   readonly remarks: readonly string[]
 }
 
-/** The node runs one statement at a time. With a few writes, it works while others commit. */
+/** A node runs one statement at a time. A few writes keep it busy while earlier ones commit. */
 const WRITES_IN_FLIGHT = 4
 
 /**
@@ -68,7 +68,7 @@ class SqlImport {
   private readonly retryPolicy: RetryPolicy
   private readonly inFlight: InFlightCalls
   private readonly remarks: string[] = []
-  /** Counts the rows of all tables, in the order in which they are staged. */
+  /** The number of rows passed so far, across all tables. Checkpoints refer to this count. */
   private position = 0
   private imported = 0
   private present = 0
@@ -87,7 +87,8 @@ class SqlImport {
   async run(): Promise<SqlImportTotals> {
     const { sql, request, options } = this
     const { state, isPlan } = options
-    // A run that begins again must choose the same keys, too, or it would add the rows twice.
+    // Load the checkpoint even without --resume: a rerun must generate the same primary keys, or it
+    // would add the rows twice.
     const resumed = await state?.load().catch((error: unknown) => {
       if (options.resumes) throw error
       return undefined
@@ -120,7 +121,7 @@ class SqlImport {
     }
   }
 
-  /** Only an INSERT shows the next number, because AUTOINCREMENT skips those of deleted rows. */
+  /** Finds a table's next id by a trial INSERT, as AUTOINCREMENT skips the ids of deleted rows. */
   private async nextId(
     table: string,
     insert: string,
@@ -142,7 +143,8 @@ class SqlImport {
     before: SqlSchemaAnswer,
   ): Promise<SqlSchemaPlan | undefined> {
     if (additions.length === 0) return undefined
-    // Reading the file took time. Without `drop`, a table that was added meanwhile is safe anyway.
+    // The schema may have changed while the file was read. A change after this check is harmless:
+    // without `drop`, no table is removed.
     const { sql: present } = await this.sql.schema(this.request)
     if (present !== before.sql) {
       throw invalid('the schema has changed meanwhile', 'Nothing was imported. Repeat the command.')
@@ -214,7 +216,7 @@ class SqlImport {
       this.checkSignal()
       let isRepeated = false
       inFlight.start(String(first), first, 0, async () => {
-        // In a repetition, the rows that are present may be those of the first attempt.
+        // On a retry, rows found present may be from the first attempt, so count them as imported.
         const counts = !isRepeated
         isRepeated = true
         const found = await copier.copy(rows)
@@ -238,7 +240,7 @@ class SqlImport {
       if (sample !== undefined) return await copier.skipIds(lastId, sample)
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_INVALID') throw error
-      // The sample is there already, so an earlier run has done this.
+      // The sample row already exists, so an earlier run has advanced the counter.
       if (!isNew && (await copier.has(sample!))) return
     }
     this.remarks.push(

@@ -1,12 +1,13 @@
 /**
- * Imports an SQLite file, a dump or a table into the cluster's SQL tables, in two steps.
+ * Imports an SQLite file, a dump or a CSV file into the cluster's SQL tables, in three steps.
  *
- * 1. `staging` has the whole file in an SQLite in memory. `load-file` chooses the loader that
- *    fills it. So SQLite itself reads its dialect and converts the values, and a mistake in the
- *    file is found before anything is written. It fits, because a view must hold the same rows.
- * 2. `copy-rows` inserts the staged rows into the cluster, each with its primary key. `plan-import`
- *    has decided into which tables and columns, and what the schema lacks.
+ * 1. `load-file.ts` loads the whole file into an in-memory SQLite database, the `Staging`. So
+ *    SQLite itself parses its dialect and converts the values, and a mistake in the file is found
+ *    before anything is written. The rows fit in memory, because a node must hold them in SQLite
+ *    too.
+ * 2. `plan-import.ts` decides which tables and columns get the rows, and what the schema lacks.
+ * 3. `copy-rows.ts` inserts the staged rows into the cluster, each with its primary key.
  *
- * `import-sql` runs the steps, and `statements` finds the statements in the text of a dump.
+ * `import-sql.ts` runs the steps, and `statements.ts` splits a dump into statements.
  */
 export { importSql, type SqlImportTotals } from './import-sql'

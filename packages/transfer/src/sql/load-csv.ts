@@ -12,10 +12,10 @@ import { readTable, type TableOptions } from '../formats/read-csv'
 import { affinityOf, explainStaging, type StagedColumn, type Staging } from './staging'
 
 export interface CsvTarget extends TableOptions {
-  /** The name of the table in the cluster, in any case. */
+  /** The name of the table in the cluster. Case is ignored. */
   readonly table: string
   readonly schema: SqlSchemaAnswer
-  /** Returns the number that the table would give to this row, without keeping the row. */
+  /** Returns the id that the cluster's table would give this row, without keeping the row. */
   nextId(table: string, insert: string, values: readonly SqlValue[]): Promise<bigint>
 }
 
@@ -25,8 +25,8 @@ const THOUSANDS = /^\s*[+-]?[1-9]\d{0,2}\.\d{3}\s*$/
 const BYTES = /^x'((?:[0-9a-f]{2})*)'$/i
 
 /**
- * Stages the rows of a table. Cells are passed as text, and SQLite converts them by the types of
- * their columns. An empty cell is NULL, or empty text in a text column that is NOT NULL.
+ * Loads CSV rows into the staging database. Cells are passed as text, and SQLite converts them by
+ * column type. An empty cell is NULL, or empty text in a text column that is NOT NULL.
  *
  * Rows without a value for their INTEGER PRIMARY KEY are numbered here, beginning where the cluster
  * would. If the cluster numbered them, a batch whose answer was lost could not be sent again.
@@ -67,8 +67,8 @@ function tableName({ table, schema }: CsvTarget): string {
 }
 
 /**
- * Finds the column for each name in the file. Generated and nameless ones are left out.
- * @param known The lower-case names of all columns, also the generated ones.
+ * Maps the file's column names to the table's columns, skipping generated and unnamed ones.
+ * @param known The lower-case names of all the table's columns, including generated ones.
  */
 function columnsFor(
   given: readonly string[],
@@ -103,10 +103,10 @@ class RowLoader {
   private readonly idAt: number
   /** The highest key so far. */
   private highestId: bigint | undefined
-  /** The first and the last number that a row without a key has got. */
+  /** The first and last id given to rows that had no key. */
   private numbered: [first: bigint, last: bigint] | undefined
   private hasNameless = false
-  /** The columns that turn text into numbers, and have had no doubtful cell yet. */
+  /** The numeric columns that have not yet caused a warning. Each warns only once. */
   private readonly trusted: Set<StagedColumn>
 
   constructor(
@@ -123,7 +123,8 @@ class RowLoader {
     this.insert = `INSERT INTO ${quoted(table)} (${names.map(quoted)}) VALUES (${names.map(() => '?')})`
     this.statement = staging.db.prepare(this.insert)
     this.trusted = new Set(given.filter(({ type }) => !/TEXT|BLOB/.test(affinityOf(type))))
-    // The cluster computes the other defaults. Those of a key must not change with a repetition.
+    // Copy only these columns, and let the cluster compute the other defaults. Key columns are
+    // always copied, because a retry must not give a row another key.
     staging.givenColumns.set(asciiUpper(table), new Set([...names, ...key.map(({ name }) => name)]))
   }
 
@@ -154,7 +155,7 @@ class RowLoader {
     )
   }
 
-  /** Gives a row without a key the number after those of the cluster and of the rows before it. */
+  /** Gives a row without a key an id above those in the cluster and earlier in the file. */
   private async number(values: SqlValue[]): Promise<void> {
     const { idAt, highestId } = this
     const given = values[idAt] ?? null
@@ -188,7 +189,7 @@ class RowLoader {
   }
 }
 
-/** Says why a column for numbers may not store what this cell means. */
+/** Returns a warning if a numeric column may store this cell differently than intended. */
 function doubtAbout(cell: string, type: string): string | undefined {
   if (!NUMBER.test(cell)) {
     return isForNumbers(type) ? 'It is for numbers, but SQLite keeps that as text.' : undefined
@@ -200,7 +201,7 @@ function doubtAbout(cell: string, type: string): string | undefined {
   return isExact ? undefined : 'It keeps only about 15 digits; a TEXT column would keep all.'
 }
 
-/** Whether a column for numbers would store another whole number than this. */
+/** Whether the cell is an integer that a numeric column of this type would round. */
 function isRounded(cell: string, type: string): boolean {
   if (!INTEGER.test(cell)) return false
   const integer = BigInt(cell)
@@ -208,7 +209,7 @@ function isRounded(cell: string, type: string): boolean {
   return !Number.isFinite(Number(cell)) || BigInt(Number(cell)) !== integer
 }
 
-/** Dates have the affinity of numbers, too, but are usually text. */
+/** Whether a type is meant for numbers. DATE also has numeric affinity, but holds text. */
 function isForNumbers(type: string): boolean {
   return ['INTEGER', 'REAL'].includes(affinityOf(type)) || /^(NUM|DEC|BOOL)/.test(type)
 }

@@ -3,12 +3,12 @@ import { DatabaseError, quoted } from '@cassiopeia/sql'
 import { explainStaging, type Staging } from './staging'
 import { type DumpStatement, definitionsIn, StatementSplitter, tablesUsedBy } from './statements'
 
-/** These concern a file of SQLite, and change no row. */
+/** Statements that maintain an SQLite file, and change no rows. */
 const IGNORED = new Set(['ANALYZE', 'VACUUM', 'REINDEX'])
 const ADVICE = "A dump must be in SQLite's dialect, as `sqlite3 FILE .dump` writes it."
 
 /**
- * Stages SQL text by running it.
+ * Loads a dump by running its statements in the staging database.
  * @param head The beginning of the text.
  * @param schema The cluster's schema. A dump may use its tables without creating them.
  * @throws CassioError CASSIO_INVALID naming the line.
@@ -50,7 +50,7 @@ class DumpRunner {
       const advice = 'sqlite3 ends the dump of a damaged file like that. Try its .recover.'
       throw invalid(`line ${line}: the dump ends with ROLLBACK`, advice)
     }
-    // This is how a dump declares a virtual table. The values are a row of sqlite_schema.
+    // A dump declares a virtual table by inserting its row into sqlite_schema.
     if (verb === 'INSERT' && /^SQLITE_(SCHEMA|MASTER)$/.test(third ?? '')) {
       const values = tokenizeSql(sql)
         .filter(({ kind }) => kind === 'literal')
@@ -62,7 +62,7 @@ class DumpRunner {
       this.staging.db.run(sql)
     } catch (error) {
       const message = error instanceof DatabaseError ? error.message : ''
-      // Statistics, and counters for which no table has a use.
+      // Ignore SQLite's internal tables: statistics, and counters that no table uses.
       if (/^(no such table|object name reserved for internal use): sqlite_/.test(message)) return
       const table = asciiUpper(/^no such table: (?:main\.)?(.*)$/s.exec(message)?.[1] ?? '')
       if (!this.borrow(table)) throw explainStaging(error, `line ${line}`, ADVICE)
@@ -71,15 +71,15 @@ class DumpRunner {
     if (this.staging.borrowed.size > 0) this.refuseOtherUse(statement)
   }
 
-  /** Creates an empty table like the cluster's. @returns false if that has none. */
+  /** Stages an empty copy of a table of the cluster. Returns false if there is no such table. */
   private borrow(table: string): boolean {
     const { staging, schema } = this
     if (staging.borrowed.has(table) || !definitionsIn(schema).has(table)) return false
     staging.borrow(schema, table)
     const id = staging.idColumn(table)
     if (id === undefined) return true
-    // The empty table would number a row from 1, and so give it the key of one in the cluster. A
-    // trigger sees -1 for a number that is not chosen yet.
+    // Refuse rows without an id: the empty copy would number them from 1, and collide with the
+    // cluster's rows. A BEFORE trigger sees -1 for an id that is not chosen yet, so the ids differ.
     const [name, column, asked] = [table, id, `${table} asked`].map(quoted)
     const message = `the row has no value for ${id}, which an import needs`.replaceAll("'", "''")
     const statements = [
@@ -91,7 +91,7 @@ class DumpRunner {
     return true
   }
 
-  /** Other statements than INSERT are meant for the rows in the cluster, which they do not see. */
+  /** Refuses statements that need the existing rows of a cluster's table: staging has none. */
   private refuseOtherUse({ sql, begin, line }: DumpStatement): void {
     const isInsert = /^(INSERT|REPLACE)$/.test(begin[0]!.text)
     if (isInsert && !/select/i.test(sql)) return

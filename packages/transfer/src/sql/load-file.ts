@@ -17,7 +17,7 @@ export interface FileOptions extends TableOptions {
 
 const DUMP_WORDS = /^(PRAGMA|BEGIN|CREATE|DROP|INSERT|REPLACE|SET)$/
 
-/** Recognises the kind of a file, and stages it. */
+/** Detects the kind of a file, and loads the file into the staging database. */
 export async function loadFile(
   staging: Staging,
   chunks: AsyncGenerator<Buffer>,
@@ -47,7 +47,7 @@ export async function loadFile(
   for await (const _ of withHead(whole, options.encoding, load));
 }
 
-/** Decides by the ending of the file's name, or else by its first word. */
+/** Tells a dump from CSV by the file's extension, or else by its first word. */
 function isDump(endings: readonly string[], head: string): boolean {
   const known = endings
     .map((each) => each.toLowerCase())

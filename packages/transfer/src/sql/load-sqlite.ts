@@ -4,13 +4,13 @@ import { explainStaging, type Staging } from './staging'
 
 export const SQLITE_MAGIC = Buffer.from('SQLite format 3\0', 'latin1')
 
-/** SQLite's memory ends at 2 GiB, and it needs some to read the file. */
+/** SQLite can address only 2 GiB, and needs some of that besides the file. */
 const FILE_BYTES_MAX = 1_900 * 1024 * 1024
-/** The header's two bytes that are 2 in a file with a write-ahead log, and else 1. */
+/** The offset of two header bytes that are 2 in a file in WAL mode, and otherwise 1. */
 const LOG_MODE_AT = 18
 
 /**
- * Stages a database file of SQLite.
+ * Loads an SQLite database file into the staging database.
  * @param path Undefined if the file comes through a pipe.
  * @throws CassioError CASSIO_INVALID if it is damaged, too large, or being written.
  */
@@ -34,7 +34,7 @@ export async function loadSqlite(
   while (parts.length > 1 && parts[0]!.length < LOG_MODE_AT + 2) {
     parts.unshift(Buffer.concat(parts.splice(0, 2)))
   }
-  // A database in memory cannot have a log, and `stateOf` has found that it is empty.
+  // Turn off WAL mode, which an in-memory database cannot use. `stateOf` found no WAL content.
   parts[0]!.subarray(LOG_MODE_AT, LOG_MODE_AT + 2).fill(1)
   const advice = 'Copy the file again, or rescue its rows with: sqlite3 FILE .recover'
   try {
@@ -45,14 +45,14 @@ export async function loadSqlite(
   }
 }
 
-/** @throws CassioError if a part of the database is in a file beside it. */
+/** Stats the file. @throws CassioError if a WAL or a journal holds part of the database. */
 async function stateOf(path: string): Promise<{ size: number; mtimeMs: number }> {
   if (await isFilled(`${path}-wal`)) throw inUse(path, `has its latest changes in ${path}-wal`)
   if (await isFilled(`${path}-journal`)) throw inUse(path, 'is in the middle of a transaction')
   return stat(path)
 }
 
-/** SQLite ends a journal by deleting it, emptying it, or overwriting its header with zeros. */
+/** Whether a WAL or journal is in use. SQLite deletes, empties or zeroes a finished one. */
 async function isFilled(path: string): Promise<boolean> {
   const file = await open(path).catch(() => undefined)
   if (file === undefined) return false

@@ -13,22 +13,22 @@ import { quoted } from '@cassiopeia/sql'
 import { affinityOf, explainStaging, type StagedObject, Staging } from './staging'
 import { definitionsIn } from './statements'
 
-/** How the rows of a staged table get into the cluster. */
+/** How to copy one table from the in-memory staging database into the cluster. */
 export interface TablePlan {
   readonly name: string
   readonly isNew: boolean
   /** The columns that are copied. */
   readonly columns: readonly string[]
-  /** The positions of the primary key among them. */
+  /** The indexes in `columns` of the primary key's columns. */
   readonly key: readonly number[]
-  /** Selects the parameters for each row: its values, and then flags for `values`. */
+  /** A query for each row's parameters: its values, then the type flags that `values` uses. */
   readonly select: string
   /** The expression for each column, made of numbered parameters. */
   readonly values: readonly string[]
   readonly rows: number
   /** The size of all values. */
   readonly bytes: number
-  /** The highest number that AUTOINCREMENT has given, if its row has been deleted. */
+  /** The last id that AUTOINCREMENT gave out, if its row has been deleted; otherwise null. */
   readonly lastId: SqlValue
 }
 
@@ -36,21 +36,21 @@ export interface ImportPlan {
   readonly tables: readonly TablePlan[]
   /** The CREATE statements that the cluster's schema lacks. */
   readonly additions: readonly string[]
-  /** Says what differs from the file, in whole sentences. */
+  /** Sentences that tell the user how the result will differ from the file. */
   readonly remarks: readonly string[]
 }
 
 /** The column that becomes the primary key of a table that has none. */
 const ROW_ID = 'rowid'
 const TABLE_CONSTRAINTS = ['CONSTRAINT', 'UNIQUE', 'CHECK', 'FOREIGN']
-/** The limit of one write, less the space for its statement and the names of the columns. */
+/** The size limit of one write, less space for its statement and column names. */
 const ROW_BYTES_MAX = 1_000 * 1024
-/** A view counts this much for each row besides its values. */
+/** What a node's SQLite view of the tables charges for each row, besides its values. */
 const ROW_OVERHEAD_BYTES = 300
 
 /**
- * Compares the staged tables with the cluster's. A table that the cluster has is used as it is
- * there. All others are created with their indexes.
+ * Compares the staged tables with the cluster's. A table that the cluster already has keeps its
+ * definition. Every other table is created, with its indexes.
  * @throws CassioError CASSIO_INVALID if the rows cannot be stored.
  */
 export function planImport(staging: Staging, schema: SqlSchemaAnswer): ImportPlan {
@@ -86,11 +86,11 @@ export function planImport(staging: Staging, schema: SqlSchemaAnswer): ImportPla
   return { tables, additions, remarks }
 }
 
-/** @throws CassioError CASSIO_REFUSED if a view could not hold the tables afterwards. */
+/** @throws CassioError CASSIO_REFUSED if the tables would exceed a node's --sql-bytes-max. */
 export function checkSize({ tables }: ImportPlan, state: SqlState): void {
   let bytes = state.bytes
   for (const table of tables) {
-    // The rows that are there may be those of an earlier run.
+    // Existing rows may come from an earlier run of this import, so do not count them twice.
     const present = state.tables.find(({ name }) => name === table.name)?.bytes ?? 0
     bytes += Math.max(0, table.bytes + table.rows * ROW_OVERHEAD_BYTES - present)
   }
@@ -116,7 +116,7 @@ function planTable(staging: Staging, name: string, target: SqlTableInfo | undefi
 
   const selected = columns.map(quoted)
   const values = columns.map((_, i) => `?${i + 1}`)
-  // A parameter cannot tell 1.0 from 1, and a column that is not for numbers keeps them apart.
+  // A parameter cannot tell 1.0 from 1, but TEXT and BLOB columns do. So pass a flag for reals.
   for (const [i, column] of staged.entries()) {
     const stored = target?.columns[positionOf(target.columns.map(nameOf), column.name)] ?? column
     const keepsApart = /TEXT|BLOB/.test(affinityOf(asciiUpper(stored.type)))
@@ -133,8 +133,8 @@ function planTable(staging: Staging, name: string, target: SqlTableInfo | undefi
 }
 
 /**
- * Inserts the rows into a copy of the cluster's table, whose types and keys may differ from the
- * file's. Two rows that conflict only there would be taken for one.
+ * Trial-inserts the rows into a copy of the cluster's table, whose types and keys may differ from
+ * the file's. Otherwise two rows that collide only in that table would be taken for one row.
  */
 function checkRows(staging: Staging, table: TablePlan, schema: string): void {
   if (staging.borrowed.has(asciiUpper(table.name))) return
@@ -157,7 +157,7 @@ function checkRows(staging: Staging, table: TablePlan, schema: string): void {
   }
 }
 
-/** The statement that takes a row of `select`. */
+/** Returns the statement whose parameters are one row of the plan's `select`. */
 export function insertOf(verb: 'INSERT' | 'REPLACE', { name, columns, values }: TablePlan): string {
   return `${verb} INTO ${quoted(name)} (${columns.map(quoted)}) VALUES (${values})`
 }

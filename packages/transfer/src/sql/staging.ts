@@ -3,13 +3,13 @@ import { asciiUpper, invalid, sqlNameOf, tokenizeSql } from '@cassiopeia/protoco
 import { type Database, DatabaseError, openLocalDatabase, quoted } from '@cassiopeia/sql'
 import { constraintsOf } from './statements'
 
-/** All that staging depends on besides the file. A resumed import stages the same rows by it. */
+/** The inputs of staging besides the file. A resumed import reuses them to get the same rows. */
 export interface StagingOrigin {
   /** Seeds `random()`. */
   readonly seed: string
   /** The time that defaults and statements see. */
   readonly wallMs: number
-  /** The number of the first row of a table that has no column for its primary key. */
+  /** The first id given to CSV rows that have no value for their primary key. */
   firstId?: string
 }
 
@@ -17,7 +17,7 @@ export interface StagedColumn {
   readonly name: string
   readonly type: string
   readonly isNullable: boolean
-  /** Its position in the primary key, from 1; 0 if it is not a part of it. */
+  /** The column's position in the primary key, from 1; 0 if it is not in the key. */
   readonly keyPosition: number
 }
 
@@ -31,21 +31,21 @@ export interface StagedObject {
 
 export type Affinity = 'INTEGER' | 'TEXT' | 'BLOB' | 'REAL' | 'NUMERIC'
 
-/** The endings of the tables in which a module keeps a virtual table. */
+/** By module: the name suffixes of the shadow tables that store a virtual table's data. */
 const SHADOW_ENDINGS: readonly (readonly [module: RegExp, endings: readonly string[]])[] = [
   [/^FTS[34]$/, ['CONTENT', 'SEGMENTS', 'SEGDIR', 'DOCSIZE', 'STAT']],
   [/^FTS5$/, ['CONTENT', 'DATA', 'IDX', 'DOCSIZE', 'CONFIG']],
   [/^(RTREE(_I32)?|GEOPOLY)$/, ['NODE', 'PARENT', 'ROWID']],
 ]
 
-/** The content of a file, in an SQLite in memory. */
+/** An in-memory SQLite database that holds the imported file until its rows are copied. */
 export class Staging {
   readonly db: Database
   /** The CREATE statements of virtual tables, by name. A dump only declares them. */
   readonly virtualTables = new Map<string, string>()
   /** The upper-case names of the tables that `borrow` has created. */
   readonly borrowed = new Set<string>()
-  /** The columns that the file has, by the upper-case name of a table that has more. */
+  /** By upper-case table name: the columns to copy, if the file has only some of them. */
   readonly givenColumns = new Map<string, ReadonlySet<string>>()
 
   constructor(readonly origin: StagingOrigin) {
@@ -57,7 +57,7 @@ export class Staging {
     })
   }
 
-  /** Creates an empty table that refuses the same rows as the one in the cluster's schema. */
+  /** Creates an empty copy of a table in the cluster's `schema`, with the same constraints. */
   borrow(schema: string, table: string): void {
     this.borrowed.add(asciiUpper(table))
     for (const sql of constraintsOf(schema, table)) this.db.run(sql)
@@ -96,12 +96,12 @@ export class Staging {
   }
 }
 
-/** The upper-case names of a virtual table and of the tables that belong to it. */
+/** Returns the upper-case names of a virtual table and of its shadow tables. */
 function withShadows(name: string, sql: string): string[] {
   const words = tokenizeSql(sql).map(sqlNameOf)
   const module = words[words.indexOf('USING') + 1] ?? ''
   const endings = SHADOW_ENDINGS.find(([pattern]) => pattern.test(module))?.[1] ?? []
-  // With the option `content`, the text is in a table of the user.
+  // With the option `content=`, the content is in a user's table, which is no shadow table.
   const isExternal = words.some((word, i) => word === 'CONTENT' && words[i + 1] === '=')
   const own = endings.filter((ending) => !isExternal || ending !== 'CONTENT')
   return [name, ...own.map((ending) => `${name}_${ending}`)].map(asciiUpper)

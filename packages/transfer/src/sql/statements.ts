@@ -2,12 +2,12 @@ import { asciiUpper, type SqlToken, sqlNameOf, tokenizeSql } from '@cassiopeia/p
 
 export interface DumpStatement {
   readonly sql: string
-  /** Its first tokens. */
+  /** The statement's first tokens. */
   readonly begin: readonly SqlToken[]
   readonly line: number
 }
 
-/** A semicolon, and all that can hide one. Text that is not closed yet reaches the end. */
+/** Matches semicolons, and the quotes and comments that hide them, even if still unclosed. */
 const PARTS = /;|'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/g
 const SPACE = /(?:\s+|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))*/y
 const CLAUSE = /^(FROM|SELECT|WHERE|GROUP|ORDER|LIMIT|VALUES|RETURNING)$/
@@ -17,7 +17,7 @@ const BEGIN_LENGTH = 400
 /** Finds the statements in SQL text that arrives in pieces. Pure. */
 export class StatementSplitter {
   private rest = ''
-  /** The length at which `rest` is searched again. It doubles, which keeps the cost linear. */
+  /** `rest` is searched again only at this length. Doubling it keeps the total cost linear. */
   private awaitedLength = 0
   private line = 1
 
@@ -75,7 +75,7 @@ export function definitionsIn(schema: string): Map<string, string> {
   )
 }
 
-/** The statements that create a table of the schema, and the indexes that can refuse its rows. */
+/** Returns the CREATE statements of a table in `schema` and of its UNIQUE indexes. */
 export function constraintsOf(schema: string, table: string): string[] {
   const name = asciiUpper(table)
   return [...definitionsIn(schema)].flatMap(([created, sql]) => {
@@ -89,7 +89,7 @@ export function constraintsOf(schema: string, table: string): string[] {
 /** The upper-case names of the tables that a statement reads, or changes other than by INSERT. */
 export function tablesUsedBy(sql: string): string[] {
   const tokens = tokenizeSql(sql)
-  /** Whether a comma is followed by a table, at each depth. */
+  /** By parenthesis depth: whether this is a FROM clause, where a table follows each comma. */
   const isInFrom: boolean[] = []
   return tokens.flatMap((token, i) => {
     const { text, depth } = token
@@ -108,7 +108,7 @@ export function tablesUsedBy(sql: string): string[] {
 function beginOf(text: string, from: number, to: number): SqlToken[] {
   const start = afterSpace(text, from)
   const isCreate = /^create/i.test(text.slice(start, start + 6))
-  // Most statements are INSERTs, whose values need no tokens.
+  // Tokenize only the start, because most statements are INSERTs with long values.
   return tokenizeSql(text.slice(start, Math.min(to, start + (isCreate ? BEGIN_LENGTH : 32))))
 }
 

@@ -30,7 +30,7 @@ export interface RunningCluster {
   readonly plan: ClusterPlan
   /** Undefined if all nodes that can run were running already. */
   readonly launched: Launched | undefined
-  /** Ports of nodes that do not serve. They have been reported to the user. */
+  /** The ports of nodes that are not running. They have already been reported to the user. */
   readonly absentPorts: readonly number[]
 }
 
@@ -156,7 +156,7 @@ function requireSameCluster(plan: ClusterPlan, earlier: ClusterState, running: n
   )
 }
 
-/** The new state file of a cluster of which some processes were just started. */
+/** Returns the new state file of a cluster after the processes `started` were started. */
 export function stateOf(
   plan: ClusterPlan,
   earlier: ClusterState | undefined,

@@ -22,7 +22,7 @@ export interface PlanFlags {
   readonly latency?: string
   readonly secretFile?: string
   readonly tls?: boolean
-  /** These two come from the settings file. */
+  /** `secretFileAlso` and `tlsCa` are not flags: they come from the settings file. */
   readonly secretFileAlso?: string
   readonly tlsCa?: string
   readonly sync?: string
@@ -31,7 +31,7 @@ export interface PlanFlags {
   readonly featureLevelMax?: string
   readonly files?: string
   readonly logLevel?: string
-  /** An absolute path. */
+  /** The absolute path of the settings file. */
   readonly config?: string
 }
 
@@ -47,12 +47,11 @@ const NODE_FLAGS = Object.freeze([
 ] as const)
 
 /**
- * Decides which nodes to start. Data in the directory comes first, then what was started there
- * before, then the flags, then the defaults. Pure.
+ * Decides which nodes to start, and with which settings. The nodes' data in the directory takes
+ * precedence, then the flags, then the `earlier` start, then the defaults. Pure.
  *
  * @param foundings The clusters whose data is in the directory.
- * @throws CassioError CASSIO_CONFIG; CASSIO_FOUNDING_MISMATCH when the flags ask for another
- *   cluster than the one whose data is there.
+ * @throws CassioError CASSIO_CONFIG; CASSIO_FOUNDING_MISMATCH if the flags contradict that data.
  */
 export function planCluster(
   flags: PlanFlags,
@@ -132,7 +131,7 @@ function planNodes(
   }
 }
 
-/** Refuses to start a cluster on other ports: nodes and clients know its members by their ports. */
+/** The error for a start on other ports. Nodes and clients know the members by their ports. */
 function otherCluster(directory: string, formed: readonly Founding[]): CassioError {
   const clusters = formed.map(({ ports }) => {
     return `${ports.length} ${ports.length === 1 ? 'node' : 'nodes'} on ${describePorts(ports)}`

@@ -22,8 +22,8 @@ export interface RemoveFlags extends PlanFlags {
 }
 
 /**
- * `cassio cluster remove`: nodes hand their data over to the others, and end. Nodes that do not run
- * are removed from the cluster, and the others copy their data from the remaining replicas.
+ * `cassio cluster remove`. Running nodes hand their data over to the others and exit. Nodes that
+ * are down are removed from the cluster, and their data is copied from the remaining replicas.
  */
 export async function remove(
   names: readonly string[],
@@ -82,8 +82,8 @@ const LEAVE_TIMEOUT_MS = 30_000
 const POLL_EVERY_MS = 100
 
 /**
- * Waits until the nodes have ended, which they do once the cluster has removed them.
- * @throws CassioError CASSIO_UNAVAILABLE when one does not end.
+ * Waits until the nodes have exited, which they do once the cluster has removed them.
+ * @throws CassioError CASSIO_UNAVAILABLE if a node does not exit in time.
  */
 async function untilLeft(directory: string, ports: readonly number[]): Promise<void> {
   const deadlineMs = performance.now() + LEAVE_TIMEOUT_MS
@@ -106,8 +106,8 @@ async function untilLeft(directory: string, ports: readonly number[]): Promise<v
 }
 
 /**
- * Deletes the nodes' records, and the data of drained ones: the others have it, and a new node on
- * the same port must start empty.
+ * Removes the nodes from the state file, and deletes the data of those that were drained. The other
+ * nodes have that data now, and a new node on the same port must start empty.
  */
 function forget(directory: string, ports: readonly number[], drained: readonly number[]): void {
   const state = readState(directory)

@@ -7,12 +7,12 @@ import {
 import { parseWholeNumber } from '../flags'
 import { configError } from '../secret'
 
-/** Reads the flags with which a local cluster has several datacenters. Pure. */
+/** Parses the flags that spread a local cluster over several datacenters. Pure. */
 
 const FACTOR_DEFAULT = 3
 const LATENCY_MS_MAX = 1_000
 
-/** The datacenter of each node, in the order of their ports, from `east=3,west=3`. */
+/** Expands a list such as `east=3,west=3` to the datacenter of each node, in port order. */
 export function parseSites(text: string): string[] {
   const sizes = explained('--datacenters', () => parseFactorList(text))
   if (sizes.some(([, count]) => count === 0)) {
@@ -21,7 +21,7 @@ export function parseSites(text: string): string[] {
   return sizes.flatMap(([name, count]) => Array<string>(count).fill(name))
 }
 
-/** The nodes' option `replicas`. `rf` is a number for all datacenters, or a list. */
+/** Builds the node option `replicas`. `rf` is one number for all datacenters, or a list. */
 export function foundingReplicas(sites: readonly string[], rf: string | undefined): string {
   if (rf?.includes('=')) return rf
   const factor = rf === undefined ? undefined : parseWholeNumber('--rf', rf, 1, 255)
@@ -30,7 +30,7 @@ export function foundingReplicas(sites: readonly string[], rf: string | undefine
   return [...new Set(sites)].map((name) => `${name}=${factorIn(name)}`).join()
 }
 
-/** Reads `--rf 3` or `--rf west=3` of a running cluster. */
+/** Parses `--rf 3` or `--rf west=3` into a request to change a running cluster. */
 export function replicasRequest(
   rf: string | undefined,
 ): Pick<MembersRequest, 'replicationFactor' | 'factors'> {

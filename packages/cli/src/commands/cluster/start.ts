@@ -41,8 +41,8 @@ export async function start(given: StartFlags, io: Io): Promise<number> {
     const cluster = await whileLocked(flags.data, () => bringUp(flags, io, options))
     announce(cluster, flags, io)
     const code = await keepRunning(cluster, flags, io, stop.signal)
-    // An interrupted shell script has not finished, so it fails; a cluster that was stopped has
-    // done its work.
+    // A signal cuts a --shell script short, so it is a failure. Without --shell, a signal is the
+    // normal way to stop the cluster.
     return flags.shell ? stop.exitCode(code) : code
   } catch (error) {
     if (!stop.signal.aborted || !isAborted(error)) throw error

@@ -25,7 +25,7 @@ interface ProcessStatus {
   readonly log: string
 }
 
-/** Limits the wait for the table of members. The table of processes is printed before. */
+/** Limits the wait for the members' status. The table of processes is printed before the wait. */
 const ASK_TIMEOUT_MS = 5_000
 
 /** `cassio cluster status`. @returns `ExitCode.no` unless all nodes run. */
@@ -53,7 +53,7 @@ export async function status(flags: StatusFlags, io: Io): Promise<number> {
   return processes.every((each) => each.running) ? ExitCode.ok : ExitCode.no
 }
 
-/** Leaves out nodes that were drained: they have ended as planned. */
+/** Leaves out nodes that were drained, so that their planned exit is not shown as a death. */
 async function withoutLeavers(directory: string, state: ClusterState): Promise<ClusterState> {
   const { nodes } = state
   if (nodes.every((node) => node.process === null || isNodeRunning(node))) return state
@@ -94,7 +94,7 @@ async function askMembers(
 ): Promise<{ status?: NodeStatus; error?: unknown }> {
   const contactPoints = processes.filter((each) => each.running).map((each) => each.address)
   if (contactPoints.length === 0) return {}
-  // Loaded only here, as no node may be running.
+  // Loaded lazily: the client is not needed when no node is running.
   const { openClient } = require('../connect') as typeof import('../connect')
   const secret = readSecret(secretFile, io.environment)
   const { client } = openClient({

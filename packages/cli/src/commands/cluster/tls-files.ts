@@ -11,8 +11,8 @@ import { readNodeSecrets } from '../secret'
 import type { PlanFlags } from './plan'
 
 /**
- * Writes DIR/secret if the cluster uses it and it is missing, and DIR/ca.crt.
- * @param isRunning Whether some nodes run. They would refuse a new secret.
+ * Writes DIR/ca.crt. Also creates DIR/secret, if the cluster uses that file and it is missing.
+ * @param isRunning If nodes are running, no secret is created, because they would refuse it.
  */
 export async function writeTlsFiles(
   plan: ClusterPlan,
@@ -37,7 +37,11 @@ export async function writeTlsFiles(
   if (withoutSignatures(before) !== withoutSignatures(text)) writeFileSync(caPath(directory), text)
 }
 
-/** Copies of a secret's CA, which ends in 9999, have the same name, but other signatures. */
+/**
+ * Normalizes PEM text for comparison. The CA that is derived from a secret has a different
+ * signature each time it is generated, so it is replaced by its subject. Such a CA is recognized by
+ * its expiry in the year 9999.
+ */
 function withoutSignatures(pem: string): string {
   return pem.replace(
     /-----BEGIN CERTIFICATE-----\n[\w+/=\n]*-----END CERTIFICATE-----/g,
@@ -48,7 +52,7 @@ function withoutSignatures(pem: string): string {
   )
 }
 
-/** Lines to paste. None of them puts the secret into the arguments of a process. */
+/** Returns commands to paste for connecting. None exposes the secret in a process's arguments. */
 export function describeClients({ directory, secretFile }: ClusterPlan, address: string): string {
   const [host, port] = address.split(':')
   const ca = caPath(directory)

@@ -2,7 +2,7 @@
 
 export interface AgentFlag {
   readonly name: string
-  /** Absent for a switch. Paths in a file are resolved from the file's directory. */
+  /** The value's placeholder; none for a switch. A PATH in a settings file is relative to it. */
   readonly value?: string
   readonly summary: string
   /** Whether the flag may be repeated, and the setting may be a list. */
@@ -18,7 +18,7 @@ export const KEYSPACE_FLAG: AgentFlag = {
   summary: 'the keyspace of the services, hosts and keys (default: default)',
 }
 
-/** `cassio service` has these, too. */
+/** The flags that `cassio agent` shares with `cassio service`. */
 export const HOST_FLAGS: readonly AgentFlag[] = [
   KEYSPACE_FLAG,
   { name: 'host', value: 'NAME', summary: "name of this host (default: the system's)" },

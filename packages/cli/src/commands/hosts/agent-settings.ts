@@ -8,14 +8,14 @@ import { attributeName } from '../node-flags'
 import { configError } from '../secret'
 import { AGENT_FLAGS, type AgentFlag } from './agent-flags'
 
-/** An item of a list such as `services`, in which all values are text. */
+/** An item of a list in the settings file, such as `services`. All its values are text. */
 export interface Item {
   readonly fields: unknown
   readonly line: number
 }
 
 export interface AgentFile {
-  /** By attribute name, as commander gives the flags. */
+  /** The settings, under the camel-case names that commander gives to the same flags. */
   readonly flags: Record<string, string | string[] | boolean>
   readonly lists: Partial<Record<(typeof LISTS)[number], Item[]>>
   readonly mistakes: Mistake[]
@@ -32,7 +32,7 @@ const SETTINGS: readonly AgentFlag[] = [
 ]
 
 /**
- * Reads an agent's settings. All values are read as text, as a node's are.
+ * Reads an agent's settings file. All values are read as text, as in a node's settings file.
  * @throws CassioError CASSIO_CONFIG if the file cannot be read, or is not YAML.
  */
 export async function readAgentFile(path: string): Promise<AgentFile> {
@@ -44,7 +44,7 @@ export async function readAgentFile(path: string): Promise<AgentFile> {
   const lineAt = (offset = 0) => Math.max(1, lineCounter.linePos(offset).line)
   const options = { schema: 'failsafe', prettyErrors: false, lineCounter } as const
   const document = parseDocument(text, options)
-  // Further errors follow from the first.
+  // Only the first error is reported, because it causes the later ones.
   const [error] = [...document.errors, ...document.warnings]
   if (error !== undefined) {
     const line = lineAt(error.pos[0])

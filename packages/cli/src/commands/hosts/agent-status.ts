@@ -21,7 +21,6 @@ export interface StatusFlags {
 
 const TIMEOUT_MS = 5_000
 
-/** Runs `cassio agent status`. */
 export async function runAgentStatus(flags: StatusFlags, io: Io): Promise<number> {
   const inFile = flags.config ? (await readAgentFile(flags.config)).flags : {}
   const given = flags.listen ?? flags.agent ?? String(inFile.listen || AGENT_DEFAULT)

@@ -48,7 +48,7 @@ export interface AgentFlags extends ConnectFlags, KeyspaceFlag, HostFlags {
   readonly from?: string[]
 }
 
-/** Runs `cassio agent` until a signal. */
+/** Runs `cassio agent` until it gets a signal or fails. */
 export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): Promise<number> {
   const file: AgentFile =
     path === undefined ? { flags: {}, lists: {}, mistakes: [] } : await readAgentFile(path)
@@ -57,7 +57,7 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
   const files = await readFiles(file, path)
   const mistakes = file.mistakes.sort((a, b) => a.line - b.line)
   if (mistakes.length > 0) throw mistakesError(path!, mistakes)
-  // The agent's --datacenter is a name for Consul's clients.
+  // The agent's --datacenter is only the name that Consul clients see, so do not connect by it.
   const connection = { ...flags, datacenter: flags.clusterDatacenter }
   const settings = await findConnection(connection, io.environment, askHiddenOnTerminal(io))
   const options = { ...(await readOptions(flags, settings)), services, files }
@@ -75,7 +75,7 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
       if (error instanceof CassioError) throw withUnitAdvice(error, io.environment, isRoot)
       const advice = 'Is another agent or Consul running? Stop it, or change --listen and --dns.'
       const fields = { reason: error.message, ...(error.code === 'EADDRINUSE' && { advice }) }
-      // This is no mistake in the settings, so a service manager should try again.
+      // This is not a mistake in the settings: exit so that a service manager tries again.
       ports.logger.error('the agent cannot start', fields)
       return undefined
     })
@@ -97,7 +97,7 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
   }
 }
 
-/** Adds the mistakes of the services to those of the file. */
+/** Returns the file's valid services, and appends the errors of the others to `mistakes`. */
 function parseServices({ lists, mistakes }: AgentFile, flags: AgentFlags): Definition[] {
   return (lists.services ?? []).flatMap(({ fields, line }) => {
     const parsed = readDefinition(fields, identityOf(flags))

@@ -5,8 +5,8 @@ export interface KeyspaceFlag {
 }
 
 /**
- * Opens a client in the keyspace of --keyspace. It ignores the keyspace's level: records are
- * written under leases in the home, and a copy at a lower level could miss them unnoticed.
+ * Opens a client for --keyspace, at QUORUM whatever the keyspace's default level. Records are
+ * written under leases in the home datacenters, and a mirror at a lower level could miss them.
  */
 export function openCatalogClient(
   settings: ConnectSettings,

@@ -35,7 +35,7 @@ const SERVICE_FLAGS: readonly AgentFlag[] = [
   JSON_FLAG,
 ]
 
-/** Defines the commands about services and hosts. They run from a bundle of their own. */
+/** Defines `service`, `services`, `hosts` and `agent`. Their code is in a separate bundle. */
 export function addHostCommands(
   program: Command,
   io: Io,
@@ -45,7 +45,7 @@ export function addHostCommands(
 ): void {
   const define = (name: string, flags: readonly AgentFlag[], examples: readonly string[]) => {
     const command = program.command(name)
-    // Defining all flags would slow down every start.
+    // Flags are defined only when needed, because defining them all would slow down every start.
     if (!args.includes(name) && !args.includes('--man-page')) return command
     for (const flag of flags) addFlag(command, flag)
     addConnectOptions(command)
@@ -108,7 +108,7 @@ export function addHostCommands(
       finish(await runAgent(flags, io))
     })
   const config = agent.options.find(({ long }) => long === '--config')
-  // CASSIO_CONFIG names the settings of a node.
+  // The agent has a variable of its own, because CASSIO_CONFIG names a node's settings file.
   if (config !== undefined) config.env('CASSIO_AGENT_CONFIG').description = "the agent's settings"
   agent
     .command('status')
@@ -130,7 +130,6 @@ function addFlag(command: Command, { name, value, summary, many }: AgentFlag): v
   }
 }
 
-/** Defines `cassio render`. */
 export function addRender(program: Command, io: Io, finish: Finish): Command {
   const addPrefix = (prefix: string, before: string[] = []) => [...before, prefix]
   return program

@@ -29,12 +29,11 @@ export interface ListFlags extends ConnectFlags, KeyspaceFlag {
   readonly json?: boolean
 }
 
-/** Runs `cassio services`. */
 export function runServices(name: string | undefined, flags: ListFlags, io: Io): Promise<number> {
   if (name !== undefined && !isServiceName(name)) {
     throw configError(`${JSON.stringify(name)} is not the name of a service`)
   }
-  // No prefix covers all spellings of a name.
+  // Names match in any case, so no key prefix selects a service: scan all services, and filter.
   const isShown = (key: string) => name === undefined || serviceNameIn(key) === name.toLowerCase()
   return withClient(flags, io, async (client) => {
     if (flags.follow) return follow(client, isShown, flags, io)
@@ -48,7 +47,6 @@ export function runServices(name: string | undefined, flags: ListFlags, io: Io):
   })
 }
 
-/** Runs `cassio hosts`. */
 export function runHosts(flags: ListFlags, io: Io): Promise<number> {
   const wanted = (flags.label ?? []).map((text) => text.split(/=(.*)/s) as [string, string?])
   return withClient(flags, io, async (client) => {

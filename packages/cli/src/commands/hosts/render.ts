@@ -38,12 +38,11 @@ export interface RenderFlags extends ConnectFlags, KeyspaceFlag {
 }
 
 const DATA_TIMEOUT_MS = 30_000
-/** A warning is not repeated within this time: a mirror reports each attempt to connect. */
+/** A warning is not repeated within this time, because a mirror warns at every reconnect. */
 const SAME_WARNING_MS = 60_000
 /** How many different warnings are remembered. */
 const WARNINGS_MAX = 100
 
-/** Runs `cassio render`. */
 export async function runRender(
   templatePath: string,
   file: string | undefined,
@@ -140,7 +139,7 @@ function lineOf(event: RenderEvent, { file }: FileSettings, { json }: RenderFlag
   return event.type === 'written' ? `wrote ${file}\n` : `${file} is current\n`
 }
 
-/** Warnings name the keys of records that are not valid, which may contain any character. */
+/** Returns a logger for warnings. It escapes them, since they may quote arbitrary keys. */
 export function warningsTo(io: Io, isJson: boolean): Logger {
   const said = new Set<string>()
   let sinceMs = performance.now()

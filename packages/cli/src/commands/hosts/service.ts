@@ -35,9 +35,9 @@ export interface ServiceFlags extends ConnectFlags, KeyspaceFlag, HostFlags {
 }
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
-/** Forwarded to the child, which may reload its settings or reopen its logs. */
+/** Forwarded to the child program, which may reload its settings or reopen its logs. */
 const FORWARDED_SIGNALS = ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const
-/** npm forwards a Ctrl-C that the terminal has already sent. Signals this close count as one. */
+/** Signals within this time count as one, because both the terminal and npm send a Ctrl-C. */
 const ONE_KEY_PRESS_MS = 400
 
 /** Runs `cassio service`. @returns the exit code of the command. */
@@ -76,7 +76,7 @@ export async function runService(
     definition,
     identity,
     ttlMs,
-    // Once the service was registered, the program keeps running even if its grant is revoked.
+    // A refusal is fatal only before the first registration, not if the grant is revoked later.
     onRefused: (error) => registration.wasRegistered || refuse(error),
   })
   try {
@@ -127,7 +127,7 @@ async function supervise(
   for (const name of STOP_SIGNALS) process.on(name, stop)
   for (const name of FORWARDED_SIGNALS) process.on(name, forwardSignal)
   try {
-    // A signal before the listeners would end this process, and leave the program running.
+    // Start after adding the listeners: an earlier signal would kill us and orphan the program.
     child = start()
     if (child === undefined) for (const name of FORWARDED_SIGNALS) process.off(name, forwardSignal)
     const ended =
@@ -184,15 +184,13 @@ interface Child {
    * @throws CassioError CASSIO_CONFIG if the program cannot be started.
    */
   readonly ended: Promise<number>
-  /** Signals the program and the processes that it has started, and kills them if they stay. */
+  /** Signals the program and its descendants, and kills them if they do not exit in time. */
   stop(name: NodeJS.Signals): void
   /** Signals only the program. */
   forward(name: NodeJS.Signals): void
 }
 
-/**
- * Starts a program in a process group of its own, so that Ctrl-C does not reach it before draining.
- */
+/** Starts a program in its own process group, so that Ctrl-C cannot stop it before the drain. */
 function startChild(
   [program, ...args]: readonly string[],
   env: NodeJS.ProcessEnv,

@@ -7,7 +7,7 @@ import { readText } from '../../text-input/text-input'
 import { configError } from '../secret'
 import type { AgentFile } from './agent-settings'
 
-/** @throws CassioError CASSIO_CONFIG if it cannot be read, CASSIO_INVALID if it is no template. */
+/** @throws CassioError CASSIO_CONFIG for an unreadable file, CASSIO_INVALID for a bad template. */
 export async function readTemplate({
   template,
   file,
@@ -25,7 +25,7 @@ export async function readTemplate({
 
 /**
  * Reads the templates again at each SIGHUP.
- * @param use Gets undefined for a template with a mistake, which is logged.
+ * @param use Called with the new templates. An invalid template is logged and passed as undefined.
  * @returns a function that removes the listener.
  */
 export function reloadAtHangUp(
@@ -47,7 +47,7 @@ export function reloadAtHangUp(
 }
 
 /**
- * Reads an agent's `files:`, and adds their mistakes to those of the settings.
+ * Reads the `files:` list of an agent's settings, and appends its errors to `mistakes`.
  * @param path The settings file. Relative paths are resolved from its directory.
  */
 export async function readFiles(

@@ -5,9 +5,7 @@ import { askerOf } from './point-choice'
 import { proposalToJson, renderProposals, undecided } from './render-plan'
 import { renderChanges } from './render-restore'
 
-/** Shows the plan of a restore, and gets the user's one answer to it. */
-
-/** Shows the open questions, and what else speaks against the point. */
+/** Prints warnings about the backup to restore, and the proposals that need the user's answer. */
 export function showPlan(
   { note }: VerbCall,
   source: RepositorySource,
@@ -34,7 +32,8 @@ export function showPlan(
 }
 
 /**
- * `--accept` answers the proposals, and `--yes` the changes of present data.
+ * Asks the user to confirm a restore. `--accept` confirms the plan's proposals in advance, and
+ * `--yes` its changes to existing data.
  * @throws CassioError if a question remains, and there is no terminal.
  */
 export async function confirmPlan(call: VerbCall, plan: RestorePlan): Promise<boolean> {

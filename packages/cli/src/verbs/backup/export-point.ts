@@ -18,7 +18,7 @@ import { interrupted, meterOf } from '../transfer/progress'
 import type { VerbCall, VerbOutcome } from '../verb'
 import { type LeftOutCollection, remarkOnCollection } from './render-restore'
 
-/** `cassio restore ADDRESS --to FILE`: writes the keys of a point as an export. */
+/** `cassio restore ADDRESS --to FILE`: writes the keys of one backup to an export file. */
 export async function exportToFile(
   call: VerbCall,
   point: SavedPoint,
@@ -75,6 +75,6 @@ async function openTarget(path: string, point: SavedPoint, call: VerbCall): Prom
   const kept = await keepExportOfOtherCluster(found.path, point.clusterId)
   if (kept !== undefined)
     call.note(`${path} is an export of another cluster. It is kept as ${kept}`)
-  // With these terms, `export --resume` never continues the file with a cluster's keys.
+  // Tagging the file with the backup's name keeps `export --resume` from continuing it.
   return (await ExportFile.open(found.path, point.name, false, processClock.nowMs)).target
 }

@@ -8,7 +8,7 @@ import { backupPorts, inPlaceCheckOf, openRepository } from './open-repository'
 import { counted, keyspacesOf, pointToJson, renderInPlace } from './render-backup'
 import { atOption } from './render-plan'
 
-/** `cassio backups ADDRESS`. */
+/** `cassio backups ADDRESS`: lists and checks the backups ("points") at an address. */
 export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
   const { input, print, note, style } = call
   const ports = backupPorts()
@@ -77,13 +77,13 @@ function cellsOf({ takenAtMs, number, manifest, packBytes }: CheckedPoint): stri
   return [formatTime(takenAtMs), number === 0 ? 'full' : 'increment', ...(sizes ?? ['', '', ''])]
 }
 
-/** The columns have fixed widths, because a table of 20,000 points would take long to lay out. */
+/** Uses fixed column widths, because measuring a table of 20,000 points would be slow. */
 function row([taken, kind, ...rest]: readonly string[]): string {
   const sizes = rest.slice(0, 3).map((size) => size.padStart(11))
   return [taken!.padEnd(20), kind!.padEnd(9), ...sizes, rest[3]].join('  ').trimEnd()
 }
 
-/** One sentence for each reason for the exit code 1. */
+/** Describes each problem that makes the command exit with 1. */
 function remarksOn(points: readonly CheckedPoint[], lines: readonly string[]): string[] {
   const remarks: string[] = []
   const share = (is: (point: CheckedPoint) => unknown, what: string) => {

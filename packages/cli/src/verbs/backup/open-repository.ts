@@ -6,7 +6,7 @@ import { invalid } from '@cassiopeia/protocol'
 import { configError, readSecretFile } from '../../commands/secret'
 import type { VerbCall } from '../verb'
 
-/** A key is not stretched as a password would be, so it must be too long to guess. */
+/** Keys get no key stretching, unlike passwords, so they must be too long to guess. */
 const KEY_LENGTH_MIN = 32
 
 export function backupPorts(): Ports {
@@ -14,18 +14,18 @@ export function backupPorts(): Ports {
 }
 
 /**
- * Opens the backups at the address in the first operand. It sends no request yet.
- * @throws CassioError for a wrong address or key file.
+ * Opens the backup repository at the address in the first operand. Sends no request yet.
+ * @throws CassioError for an invalid address or key file.
  */
 export function openRepository(call: VerbCall, ports: Ports = backupPorts()): Repository {
   const given = String(call.input.operands[0])
-  // The cluster knows a repository by its address, also if runners start in different folders.
+  // The cluster identifies a repository by its address, so a path must be absolute.
   const address = parseBucketAddress(given).kind === 'directory' ? resolve(given) : given
   const bucket = openBucket(address, ports, { variables: call.environment })
   return new Repository(bucket, ports.random, { key: readKey(call), signal: call.request.signal })
 }
 
-/** Returns the check of files in place; undefined with `--skip-in-place`. */
+/** Returns the checker for files that backups left in the nodes' bucket, unless it is skipped. */
 export function inPlaceCheckOf(call: VerbCall, ports: Ports): InPlaceCheck | undefined {
   if (call.input.flag('skip-in-place')) return undefined
   const open = (address: string) => openBucket(address, ports, { variables: call.environment })
@@ -40,7 +40,7 @@ export function keyFileOf({ input, environment }: VerbCall): string | undefined 
   return undefined
 }
 
-/** A key that was pasted from a password manager may have gained spaces or lines around it. */
+/** Reads the backup key. It is trimmed, as pasting may have added whitespace around it. */
 export function readKey(call: VerbCall): Buffer | undefined {
   const path = keyFileOf(call)
   if (path === undefined) return undefined

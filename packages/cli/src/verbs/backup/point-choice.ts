@@ -9,8 +9,8 @@ const TIME =
   /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)? ?(Z|UTC|[+-]\d\d:?\d\d)$/i
 
 /**
- * Reads `--at`: a duration before now, or a time with its zone. Lists show the time of a point in
- * whole seconds, so a time without a fraction includes its whole second. Pure.
+ * Parses `--at`: a duration before now, or a time with its zone. `cassio backups` shows times in
+ * whole seconds, so a time without a fraction means the end of that second. Pure.
  * @throws RangeError.
  */
 export function parseMoment(text: string, nowMs: number): number {
@@ -18,7 +18,7 @@ export function parseMoment(text: string, nowMs: number): number {
   const [, date, time, seconds = '00', fraction = '999', zone = ''] = TIME.exec(text) ?? []
   const offset = /^[+-]/.test(zone) ? `${zone.slice(0, 3)}:${zone.slice(-2)}` : 'Z'
   const ms = Date.parse(`${date}T${time}:${seconds}.${fraction.padEnd(3, '0')}${offset}`)
-  // The parser takes the 31st of February for a day in March.
+  // Check the date too, because `Date.parse` turns February 31 into a day in March.
   if (Number.isFinite(ms) && new Date(`${date}T00:00Z`).toISOString().startsWith(date!)) return ms
   throw new RangeError(
     `not a time: ${JSON.stringify(text)}; expected a duration such as 10m, ` +
@@ -32,11 +32,11 @@ export interface SourceParts {
   readonly scratch: Scratch
   /** The id of the cluster that the command is connected to, if any. */
   readonly ownId?: string | undefined
-  /** In place of `--cluster`. */
+  /** Overrides `--cluster`. */
   readonly cluster?: string | undefined
 }
 
-/** Returns the source of the point that `--cluster` and `--at` mean. The caller must close it. */
+/** Returns a reader for the backup that `--cluster` and `--at` select. The caller closes it. */
 export function sourceOf(call: VerbCall, parts: SourceParts): RepositorySource {
   const { input } = call
   const { repository, ports, scratch, cluster = input.text('cluster') } = parts
@@ -44,14 +44,14 @@ export function sourceOf(call: VerbCall, parts: SourceParts): RepositorySource {
     ...{ ports, scratch, cluster },
     atMs: input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs())),
     choice: JSON.stringify([input.text('cluster'), input.text('at')]),
-    // A new cluster may have begun its own backups at the same address.
+    // --once restores into a new cluster. Ignore any backups that it has already saved here.
     skipsOwn: input.flag('once'),
     isReadOnly: input.flag('dry-run'),
     chooseLine: (lines) => askForLine(call, parts, lines),
   })
 }
 
-/** A job cannot answer, also if it has a terminal. */
+/** Returns how to ask the user. `--once` is for unattended jobs, so it never asks. */
 export function askerOf({ input, ask }: VerbCall): VerbCall['ask'] {
   return input.flag('once') ? undefined : ask
 }

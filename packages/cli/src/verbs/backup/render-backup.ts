@@ -10,7 +10,7 @@ import { formatTime } from '@cassiopeia/env'
 import { type CassioError, DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { formatBytes, formatDuration } from '../../output/units'
 
-/** Texts and JSON about points. Pure. */
+/** Formats backups as text and JSON. A "point" is one backup, full or incremental. Pure. */
 
 export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
@@ -124,7 +124,7 @@ export function pointToJson(point: CheckedPoint): object {
   }
 }
 
-/** Says what is wrong with the files that a point has left in place, if anything. */
+/** Describes any problem with the files that a backup left in the nodes' bucket. */
 export function renderInPlace({ count, gone, problem }: InPlaceReport): string | undefined {
   const files = `${counted(count, 'file')} in place`
   if (gone > 0) return `${gone.toLocaleString('en')} of ${files} ${gone === 1 ? 'is' : 'are'} gone`

@@ -13,9 +13,12 @@ import { CassioError, describeGaps, describeScheme, type ErrorCode } from '@cass
 import { formatBytes } from '../../output/units'
 import { counted } from './render-backup'
 
-/** Texts and JSON about the open questions of a restore. Pure. */
+/**
+ * Formats the questions that a restore must ask, and its proposed answers, as text and JSON. A
+ * "point" is one backup, and a "line" is the series of backups from one history of a cluster. Pure.
+ */
 
-/** The code with which a restore ends if a question stays open. Scripts rely on these. */
+/** The error code for each kind of unanswered question. Scripts rely on these codes. */
 const CODES: Readonly<Record<Proposal['about'], ErrorCode>> = Object.freeze({
   line: 'CASSIO_INVALID',
   time: 'CASSIO_INVALID',
@@ -24,17 +27,17 @@ const CODES: Readonly<Record<Proposal['about'], ErrorCode>> = Object.freeze({
   replicas: 'CASSIO_REFUSED',
 })
 
-/** The option that chooses exactly this point of its line. */
+/** Returns the `--at` option that selects exactly this point within its line. */
 export function atOption({ takenAtMs }: Pick<PointName, 'takenAtMs'>): string {
   return `--at ${new Date(takenAtMs).toISOString()}`
 }
 
-/** The options that choose exactly this point, whatever other lines its address has. */
+/** Returns the options that select exactly this point, even if its address has other lines. */
 export function pointOptions(point: LabeledPoint): string {
   return `--cluster ${point.label} ${atOption(point)}`
 }
 
-/** One row for each line. @param ownId The id of the cluster that is restored into. */
+/** Describes each line of backups in one row. `ownId` is the id of the target cluster. */
 export function renderLines(lines: readonly LineFacts[], ownId: string | undefined): string[] {
   const width = Math.max(...lines.map(({ label }) => label.length))
   return lines.map((line) => {
@@ -103,8 +106,8 @@ export function proposalToJson(proposal: Proposal, ownId: string | undefined): o
 }
 
 /**
- * The error for questions that nobody is there to answer.
- * @param changes The changes of present data, if those need a confirmation, too.
+ * Returns the error for questions that cannot be asked because there is no terminal.
+ * @param changes The changes to existing data, if those need a confirmation too.
  */
 export function undecided(
   proposals: readonly Proposal[],

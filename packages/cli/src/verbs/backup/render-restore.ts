@@ -3,7 +3,7 @@ import { formatTime } from '@cassiopeia/env'
 import { formatDuration } from '../../output/units'
 import { counted } from './render-backup'
 
-/** Texts about restores. Pure. */
+/** Formats the results of a restore. A "point" is one backup, full or incremental. Pure. */
 
 export function renderPoint({ name, takenAtMs, clusterId }: SavedPoint, nowMs: number): string {
   const age = formatDuration(Math.max(1_000, Math.round((nowMs - takenAtMs) / 1_000) * 1_000))
@@ -12,7 +12,7 @@ export function renderPoint({ name, takenAtMs, clusterId }: SavedPoint, nowMs: n
   return `the point of ${formatTime(takenAtMs)} (${age} ago) of cluster ${cluster}`
 }
 
-/** One line for keys, and one each for files, users and keyspaces if there are any. */
+/** Returns a line of counts for keys, and lines for files, users and keyspaces if any exist. */
 export function renderChanges(changes: Changes, isDone: boolean): string {
   const words = isDone ? ['added', 'changed', 'deleted'] : ['to add', 'to change', 'to delete']
   const lines = (['keys', 'files', 'users', 'keyspaces'] as const).flatMap((what) => {
@@ -25,7 +25,7 @@ export function renderChanges(changes: Changes, isDone: boolean): string {
   return lines.join('\n')
 }
 
-/** Sentences on what the point has, but the cluster does not get. */
+/** Describes what the backup contains but the restore leaves out. */
 export function remarksOn({ leftOut, uncheckedFiles }: Changes): string[] {
   const { expired, leased, held, files, collections, users, sqlSchemas, earlier } = leftOut
   const keys = [

@@ -5,7 +5,7 @@ import { renderTransfer } from '../../output/transfer'
 import type { VerbCall } from '../verb'
 
 const POLL_MS = 250
-/** Without a terminal, as in a job, progress is a line at this interval. */
+/** The interval between progress lines when there is no terminal, as in a job. */
 const LOG_EVERY_MS = 30_000
 
 type Pass = Parameters<NonNullable<RestoreOptions['onPass']>>

@@ -25,7 +25,7 @@ const EVERY_MS_MIN = 1_000
 /** A shorter `--keep` is probably a mistake, such as 6m for six months. */
 const KEEP_MS_USUAL = 86_400_000
 
-/** `cassio backup ADDRESS`. */
+/** `cassio backup ADDRESS`: saves one backup, or with `--every` one at each interval. */
 export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
   const { input, note, print, style } = call
   const { signal } = call.request
@@ -87,8 +87,8 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
 }
 
 /**
- * Returns a runner that reads the key file before each run, so that a schedule follows a change of
- * the key. A file that can be read only once, such as a pipe, keeps its first key.
+ * Returns a runner that rereads the key file before each backup, so that scheduled backups pick up
+ * a new key. A file that can be read only once, such as a pipe, is not reread.
  */
 function withCurrentKey(
   call: VerbCall,
@@ -103,7 +103,7 @@ function withCurrentKey(
       const path = keyFileOf(call)
       if (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile()) {
         const next = current.withKey(readKey(call)!)
-        // A runner remembers the chain, which it must not continue with another key.
+        // A runner remembers its chain of increments, which must not continue under a new key.
         if (next !== current) runner = create(next)
         current = next
       }
@@ -127,7 +127,7 @@ function durationOf({ input }: VerbCall, name: string, minMs: number): number | 
   throw invalid(`--${name} must be at least ${formatDuration(minMs)}`)
 }
 
-/** Each step of each run has its own rate and remaining time. */
+/** Returns a progress callback that restarts its rate and estimate at each step of a backup. */
 function progressOf({ showProgress }: VerbCall): (progress: BackupProgress) => void {
   let last: BackupProgress | undefined
   let meter: ProgressMeter

@@ -23,7 +23,7 @@ import { pointOptions } from './render-plan'
 import { remarksOn, renderChanges, renderPoint } from './render-restore'
 import { RestoreProgress } from './restore-progress'
 
-/** The options that cannot be given with each of these. */
+/** For each option, the options that it cannot be combined with. */
 const EXCLUDED: Readonly<Record<string, readonly string[]>> = Object.freeze({
   to: [
     'missing',
@@ -42,14 +42,14 @@ const EXCLUDED: Readonly<Record<string, readonly string[]>> = Object.freeze({
   cancel: ['at', 'keyspace', 'prefix', 'missing', 'dry-run', 'once', 'to'],
 })
 
-/** `cassio restore ADDRESS`. */
+/** `cassio restore ADDRESS`: restores one backup (a "point") into a cluster or to a file. */
 export async function runRestore(call: VerbCall): Promise<VerbOutcome> {
   const { input } = call
   checkOptions(input)
   const ports = backupPorts()
   if (input.flag('cancel')) return cancel(call, ports)
   checkKeyspaceIsNamed(call)
-  // A wrong option is reported before any node is asked.
+  // Parsed here only so that an invalid --at is reported before any node is contacted.
   input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs()))
   const repository = openRepository(call, ports)
   const client = input.flag('to') ? undefined : ((await call.connect()) as CassioClient)
@@ -97,8 +97,8 @@ async function restoreToFile(
 }
 
 /**
- * Repeating the command does not get past a damaged object.
- * @returns the error with the way to an earlier point; undefined for any other error.
+ * For a damaged backup object, returns the error with advice on an earlier point to restore, since
+ * repeating the command would not help. Returns undefined for any other error.
  */
 async function withWayOut(error: unknown, source: RepositorySource, hasWritten: boolean) {
   if (!(error instanceof DamagedObject)) return undefined
@@ -110,7 +110,7 @@ async function withWayOut(error: unknown, source: RepositorySource, hasWritten: 
   return new CassioError(error.code, error.message, { advice: cancel + advice })
 }
 
-/** If the point lacks the keyspace that was asked for, this names the last point that has it. */
+/** If the point lacks the requested keyspace, adds advice that names the last point with it. */
 async function withEarlierPoint(error: unknown, source: RepositorySource, keyspace = '') {
   if (!(error instanceof CassioError) || error.code !== 'CASSIO_NO_KEYSPACE') return error
   const earlier = await source.pointWith(keyspace).catch(() => undefined)
@@ -130,13 +130,13 @@ function checkOptions(input: VerbInput): void {
   if (input.flag('as') && !input.flag('keyspace')) throw invalid('--as needs --keyspace')
   const empty = ['keyspace', 'as'].find((name) => input.text(name) === '')
   if (empty !== undefined) throw invalid(`--${empty} needs a name`)
-  // An empty variable in a script must not turn the restore of a prefix into that of everything.
+  // An unset variable in a script must not turn a restore of one prefix into a full restore.
   if (input.data('prefix')?.length === 0) {
     throw invalid('the prefix is empty; to restore everything, leave out --prefix')
   }
 }
 
-/** A user who works in one keyspace would not expect changes in others, and the reverse. */
+/** Refuses to guess the scope while a keyspace is selected: either guess could surprise. */
 function checkKeyspaceIsNamed({ input, hostKeyspace = DEFAULT_KEYSPACE }: VerbCall): void {
   if (hostKeyspace === DEFAULT_KEYSPACE || input.flag('keyspace')) return
   throw invalid(

@@ -30,18 +30,18 @@ import { atOption } from './render-plan'
 import { remarksOn, renderChanges, renderPoint } from './render-restore'
 import { RestoreProgress } from './restore-progress'
 
-/** The temporary node may run beside a real one, so it does not take its share of the machine. */
+/** The temporary node's memory is small and fixed, as a real node may run on this machine. */
 const NODE_MEMORY_BYTES = 256 * 2 ** 20
 
-/** The cluster that the command has reached, and its line at the address. */
+/** The cluster that the command is connected to, and its series of backups at the address. */
 interface Owner {
   readonly client: CassioClient
   readonly line: string
-  /** The time of its last point there, if the address lacks that point. */
+  /** The time of the cluster's last backup there, if that backup is missing from the address. */
   readonly vanishedAtMs: number | undefined
 }
 
-/** `cassio backups ADDRESS --test`. */
+/** `cassio backups ADDRESS --test`: restores a backup into a temporary node, and compares. */
 export async function runTest(call: VerbCall): Promise<VerbOutcome> {
   const { input, note } = call
   if (input.flag('verify')) throw invalid('--test and --verify exclude each other')
@@ -54,7 +54,7 @@ export async function runTest(call: VerbCall): Promise<VerbOutcome> {
   const scratch = new Scratch(ports, tmpdir())
   const source = sourceOf(call, { repository, ports, scratch, cluster })
   try {
-    // The test of an earlier point would not answer the question.
+    // If the latest backup has vanished, passing the test with an earlier one would mislead.
     if (!input.flag('cluster')) checkHasLatest(owner, repository)
     const point = await source.open(undefined)
     for (const proposal of source.proposals) {
@@ -79,7 +79,7 @@ export async function runTest(call: VerbCall): Promise<VerbOutcome> {
   }
 }
 
-/** A test needs no cluster. @returns why there is none to report to, in place of one. */
+/** Finds the cluster to report the test to. A test needs none, so an error is just returned. */
 async function findOwner(call: VerbCall, repository: Repository, ports: Ports) {
   try {
     const client = (await call.connect()) as CassioClient
@@ -102,7 +102,7 @@ async function findOwner(call: VerbCall, repository: Repository, ports: Ports) {
   }
 }
 
-/** @throws CassioError CASSIO_CORRUPT if the address lacks the cluster's last point. */
+/** @throws CassioError CASSIO_CORRUPT if the cluster's last backup is missing from the address. */
 function checkHasLatest(owner: Owner | CassioError, { address }: Repository): void {
   if (owner instanceof CassioError || owner.vanishedAtMs === undefined) return
   const message = `${address} lacks the point of ${formatTime(owner.vanishedAtMs)} that was saved there`
@@ -113,7 +113,7 @@ function checkHasLatest(owner: Owner | CassioError, { address }: Repository): vo
 }
 
 async function inTemporaryNode(call: VerbCall, point: SavedPoint, ports: Ports, scratch: Scratch) {
-  // Other users of this machine can reach the node's port.
+  // The node needs a secret, because other users of this machine can reach its port.
   const secret = ports.random.bytes(32).toString('hex')
   const valueBytesMax = Math.max(VALUE_BYTES_DEFAULT, point.valueBytesMax)
   const node = { secret, valueBytesMax, memoryBytesMax: NODE_MEMORY_BYTES }
@@ -137,7 +137,7 @@ async function inTemporaryNode(call: VerbCall, point: SavedPoint, ports: Ports, 
   }
 }
 
-/** @returns why `cassio status` does not show the test. */
+/** Reports a passed test to the cluster, for `cassio status`. Returns the reason if it cannot. */
 async function report(
   owner: Owner | CassioError,
   { address }: Repository,
@@ -147,7 +147,7 @@ async function report(
   if (owner instanceof CassioError) return owner.message
   if (owner.vanishedAtMs !== undefined) return "the address lacks the cluster's last point"
   if (!point.name.startsWith(`${owner.line}/`)) return 'the point is of another cluster'
-  // Nodes up to 0.4.0 would call the report malformed.
+  // Nodes up to version 0.4.0 would reject the report as malformed.
   if (featureLevelOf(owner.client.clusterMap()) < FeatureLevel.backupHealth) {
     return `that needs feature level ${FeatureLevel.backupHealth}`
   }

@@ -90,7 +90,7 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
   const client = await call.connect()
   const status = await askStatus(client, call.request)
   const move = status.move ?? null
-  // If keys cannot be served, the user can act on it here.
+  // Only a lost quorum is shown here, because changing the members can fix it.
   const problems = (status.problems ?? []).filter(({ kind }) => kind === 'no-quorum')
   const parts = [
     renderProblems(problems, style),

@@ -2,7 +2,7 @@ import { renderRepair, renderRepairProgress } from '../../output/repair'
 import { toJson } from '../../output/value'
 import type { Verb } from '../verb'
 
-/** The highest number in any cluster. The client checks it against this cluster. */
+/** The highest partition number in any cluster. The client checks this cluster's own limit. */
 const PARTITION_MAX = 2 ** 32 - 1
 
 export const repair: Verb = {

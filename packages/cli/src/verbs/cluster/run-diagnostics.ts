@@ -84,7 +84,7 @@ function defaultName(address: string): string {
 }
 
 /**
- * Finds a wrong path before the profile is taken. An existing file keeps its content until then.
+ * Checks that `file` can be written before the profile is taken, without changing its content.
  * @returns whether the file was created.
  */
 async function checkWritable(file: string): Promise<boolean> {
@@ -100,15 +100,15 @@ async function checkWritable(file: string): Promise<boolean> {
 
 async function allAddresses({ connect }: VerbCall): Promise<string[]> {
   const { members } = (await connect()).clusterMap()
-  // A node that has lost its disk is a member twice.
+  // A node that lost its disk and rejoined is listed twice.
   return [...new Set(members.map(({ address }) => address))].sort()
 }
 
-/** Returns the address of the node that an address or the beginning of an id names. */
+/** Resolves a node's name, which is an address or a prefix of its id, to its address. */
 async function addressOf({ client, connect, request }: VerbCall, name: string): Promise<string> {
   if (!/^[0-9a-f-]+$/.test(name)) {
-    // A contact point answers even while the cluster is still forming. Other nodes are known only
-    // from the cluster map.
+    // Try the node before connecting, as a contact point answers even while the cluster is still
+    // forming. For any other node, connect to get the cluster map.
     await client.logLevel(name, request).catch((error: unknown) => {
       const code = error instanceof CassioError ? error.code : undefined
       return code === 'CASSIO_INVALID' || code === 'CASSIO_CONNECTION' ? connect() : undefined
@@ -117,6 +117,6 @@ async function addressOf({ client, connect, request }: VerbCall, name: string): 
   }
   const found = (await connect()).clusterMap().members.filter(({ id }) => id.startsWith(name))
   if (found.length > 1) throw invalid(`the ids of ${found.length} members begin with ${name}`)
-  // The name may also be that of a host.
+  // If no id matches, the name may be a host name.
   return found[0]?.address ?? name
 }

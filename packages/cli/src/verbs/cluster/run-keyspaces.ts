@@ -16,7 +16,7 @@ import type { VerbCall, VerbInput, VerbOutcome } from '../verb'
 type Action = 'create' | 'drop' | 'undrop' | 'purge' | 'change'
 
 const SETTINGS = ['rf', 'home', 'level', 'ttl', 'quota']
-/** The options that each action takes, besides its own. */
+/** For each action, the other options that may be given with it. */
 const OPTIONS: Readonly<Record<Action, readonly string[]>> = {
   create: [...SETTINGS, 'hash-tags', 'wait'],
   drop: ['purge', 'yes'],

@@ -26,7 +26,7 @@ export const status: Verb = {
     const address = operand === undefined ? undefined : checkAddress(operand)
     const ask = async (): Promise<NodeStatus> => {
       try {
-        // A contact point answers even while the cluster is still forming.
+        // Ask before connecting: a contact point answers even while the cluster is still forming.
         return await client.status(address, request)
       } catch (error) {
         const code = error instanceof CassioError ? error.code : undefined
@@ -38,7 +38,7 @@ export const status: Verb = {
       }
     }
     let found = await ask()
-    // Without all members, a measurement would delay the status and could miss data.
+    // Measure sizes only if all members are alive. Otherwise it is slow and may miss data.
     if (found.keyspaces && found.members.every(({ state }) => state === 'alive')) {
       const listing = client.keyspaces.list({ sizes: true, timeoutMs: SIZES_MS })
       found = { ...found, keyspaces: (await listing.catch(() => undefined)) ?? found.keyspaces }

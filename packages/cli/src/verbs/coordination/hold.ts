@@ -181,7 +181,7 @@ async function runHeld(
   return code
 }
 
-/** A program's codes all become 1, because 2 and 3 are errors of this command. */
+/** Every failure of the program becomes exit code 1, as 2 and 3 mean errors of `cassio`. */
 export function outcomeOf(exitCode: number): VerbOutcome {
   return exitCode === 0 ? 'found' : 'missing'
 }

@@ -18,8 +18,8 @@ const NOTES =
   'deleted.'
 
 /**
- * Two separate verbs, so that an empty variable in a script never turns `delete-prefix` into
- * `delete-all`.
+ * `delete-prefix` and `delete-all` are separate verbs, so that an unset variable in a script never
+ * deletes everything.
  */
 export const deletePrefix: Verb = {
   name: 'delete-prefix',

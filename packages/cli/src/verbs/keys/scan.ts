@@ -63,7 +63,7 @@ export const scan: Verb = {
   },
 }
 
-/** Redis users may expect patterns. A prefix with * rarely matches, so explain it. */
+/** If a prefix that ends in * finds nothing, explains that it is not a Redis-style pattern. */
 function noteOnPattern({ input, note }: VerbCall, count: number): void {
   const prefix = input.operands[0]
   if (count > 0 || typeof prefix !== 'string' || !prefix.endsWith('*')) return

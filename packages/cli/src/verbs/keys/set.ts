@@ -86,7 +86,6 @@ async function readSetValue({ input, readFile }: VerbCall): Promise<unknown> {
   return parseTypedValue(bytes, type)
 }
 
-/** Parses the operand at `index` as a value. */
 function parseOperand(input: VerbInput, index: number, type: ValueType | undefined): unknown {
   const given = input.operands[index]!
   const isJson = type === undefined && input.isBefore('json', index)

@@ -24,7 +24,7 @@ function fromJson(text: string): unknown {
     return readJson(text)
   } catch (error) {
     if (error instanceof InexactNumberError) throw invalid(error.message, InexactNumberError.advice)
-    // A Unix shell removes quotes that are not quoted themselves.
+    // If there are no quotes at all, the user's Unix shell has probably removed them.
     const hasLostQuotes = /^\s*[[{]/.test(text) && !text.includes('"')
     const advice = `Put single quotes around the whole value, such as '{"a":1}'.`
     throw invalid(
@@ -34,10 +34,7 @@ function fromJson(text: string): unknown {
   }
 }
 
-/**
- * Converts a word after --json: JSON is parsed, and a word that does not look like JSON, such as
- * jiang, stays text. Pure.
- */
+/** Parses a word after --json. A word that does not look like JSON stays text. Pure. */
 export function parseJsonWord(data: TextOrBytes): unknown {
   if (typeof data !== 'string') return data
   if (/^\s*[[{"]/.test(data)) return fromJson(data)
@@ -50,7 +47,7 @@ export function parseJsonWord(data: TextOrBytes): unknown {
 }
 
 function parseBase64(text: string): Buffer {
-  // Tools that write base64 break it into lines.
+  // Ignore whitespace, because tools that write base64 break it into lines.
   const digits = text.replaceAll(/\s+/g, '')
   if (/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(digits)) {
     return Buffer.from(digits, 'base64')

@@ -24,19 +24,18 @@ export interface CopyTotals {
   readonly keys: number
   readonly bytes: number
   readonly elapsedMs: number
-  /** Whether the keys show one moment. Undefined if an earlier run has copied them all. */
+  /** Whether the export is a point-in-time snapshot. Undefined if this run copied nothing. */
   readonly isSnapshot?: boolean | undefined
   readonly notSnapshotBecause?: string | undefined
 }
 
-/** The call of an export, and what its user may do. */
 export interface ExportCall extends VerbCall {
   readonly permissions: Permissions
 }
 
 interface KeysCopy {
   readonly target: ExportTarget
-  /** Where an earlier run has stopped. */
+  /** Where an earlier, interrupted run stopped. */
   readonly checkpoint: ExportCheckpoint | undefined
   readonly header: ExportHeader
   /** Whether a later run can continue this one. */
@@ -86,7 +85,7 @@ export async function copyKeys(
 
 function cutterOf(client: CassioClient, { request, permissions }: ExportCall): Cutter {
   const { consistency = 'QUORUM', signal } = request
-  // A cut reads a quorum: it would refuse where ONE answers, and miss what only ALL finds.
+  // A snapshot reads at QUORUM: it could fail where ONE succeeds, or miss what only ALL finds.
   if (consistency !== 'QUORUM') return `that needs the level QUORUM, not ${consistency}`
   if (!permissions.has('backup')) return 'that needs the grant backup'
   if ((client.clusterMap().featureLevel ?? 0) < FeatureLevel.cuts) {
@@ -112,7 +111,7 @@ export function headerOf(client: TransferClient, { input, keyspace }: VerbCall):
   }
 }
 
-/** Says which keyspaces an export lacks, unless the user has chosen one. */
+/** Tells the user which keyspaces an export leaves out, unless the user chose a keyspace. */
 export function noteOtherKeyspaces(call: VerbCall, others: readonly Keyspace[] = []): void {
   if (others.length === 0 || call.keyspace !== undefined || call.input.flag('keyspace')) return
   const leftOutKeyspaces = others.map(({ name }) => name)
@@ -123,12 +122,12 @@ export function noteOtherKeyspaces(call: VerbCall, others: readonly Keyspace[] =
   )
 }
 
-/** The options that must be the same in all runs that write one file. */
+/** Serializes the options that must be unchanged for an export to be resumed. */
 export function termsOf({ exportedAt: _, ...terms }: ExportHeader): string {
   return JSON.stringify(terms)
 }
 
-/** Opens a new file for an export, or the one that an earlier run has begun. */
+/** Opens a new export file, or with `--resume` the file that an earlier run began. */
 export async function openExport(
   path: string,
   header: ExportHeader,
@@ -144,7 +143,7 @@ export async function openExport(
   return opened
 }
 
-/** Writes an export to a pipe or a device, or to standard output for '-'. It cannot be resumed. */
+/** Returns a target for a pipe, a device, or standard output ('-'). It cannot be resumed. */
 export async function streamTarget(path: string, { printRaw }: VerbCall): Promise<ExportTarget> {
   if (path === '-') return { write: printRaw, finish: printRaw, suspend: async () => {} }
   const file = await open(path, 'w')

@@ -35,13 +35,13 @@ import { separatorOf } from './table-flags'
 /** The limits of Excel and LibreOffice. */
 const ROWS_MAX = 1_048_576
 const CELL_LENGTH_MAX = 32_767
-/** The first line of an export is shorter than this. */
+/** How much of a file to read to get an export's header line. */
 const HEADER_BYTES = 128 * 1024
 
 /**
- * `cassio export [FILE] --format csv`. A table needs a column for every field of any value, so the
- * keys are first copied to an export, FILE.keys. `--resume` continues that. The table is then made
- * from it.
+ * `cassio export [FILE] --format csv`. The CSV needs a column for every field of any value, so this
+ * takes two passes. The first exports the keys to FILE.keys, and `--resume` can continue it. The
+ * second converts that file to CSV.
  */
 export async function exportTable(
   path: string,
@@ -65,7 +65,7 @@ export async function exportTable(
   const { target } = await ExportFile.open(found.path, '', false, processClock.nowMs)
   const totals = await convert(keysPath, target, separator, call)
   if (!totals.complete) {
-    // The table has to start again, but the copied keys remain for the next run.
+    // The conversion cannot be resumed, but FILE.keys is kept for the next run.
     await removeFile(`${found.path}.part`)
     await removeFile(`${found.path}.part.json`)
     throw interrupted(call, 'all keys were copied')
@@ -168,7 +168,7 @@ function remark(totals: TableTotals, { note }: VerbCall): void {
         'cassio import removes it.',
     )
   }
-  // The first row contains the column names.
+  // `>=`, because the header takes a row too.
   if (rows >= ROWS_MAX) {
     note(`Spreadsheets show only the first ${number(ROWS_MAX)} rows of ${number(rows + 1)}.`)
   }

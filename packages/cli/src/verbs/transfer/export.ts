@@ -25,7 +25,6 @@ import { exportTable } from './export-table'
 
 export const EXPORT_FORMATS = Object.freeze(['export', 'csv'] as const)
 
-/** `cassio export [FILE]`. */
 export async function runExportVerb(call: VerbCall): Promise<VerbOutcome> {
   const { input } = call
   const path = input.operands[0] === undefined ? '-' : String(input.operands[0])
@@ -38,7 +37,7 @@ export async function runExportVerb(call: VerbCall): Promise<VerbOutcome> {
   const totals = isTable
     ? await exportTable(path, client, { ...call, permissions })
     : await exportLines(path, client, { ...call, permissions })
-  // If the grant was replaced by a narrower one meanwhile, keys are missing.
+  // Check again: if the user's grant was narrowed during the export, keys are missing.
   if (!permissions.isRoot) await requireKeys(call, 'read', prefix)
   await printTotals(path, totals, call)
   if (!isTable && /\.(?:csv|tsv|xlsx?|ods)(?:\.\w+)?$/i.test(path)) {
@@ -72,7 +71,7 @@ async function hasFiles({ files }: VerbClient): Promise<boolean> {
   try {
     for await (const _ of files.list()) return true
   } catch {
-    // The export is complete even if this fails.
+    // This check only decides on a hint, so its failure must not fail the export.
   }
   return false
 }

@@ -23,29 +23,21 @@ import { columnsOf, separatorOf } from './table-flags'
 export interface ImportSource {
   /** All entries, in the same order in every run. Call this only once. */
   records(): RecordBatches
-  /** The part that has been read, from 0 to 1; undefined if the size is unknown. */
+  /** The fraction that has been read, from 0 to 1; undefined if the size is unknown. */
   share(): number | undefined
-  /**
-   * The file that records how far an import into this cluster is; undefined if a later run could
-   * not continue.
-   */
+  /** The checkpoint file for an import into this cluster; undefined if it cannot be resumed. */
   state(clusterId: string): Promise<CheckpointFile | undefined>
-  /**
-   * The prefix of all keys in the source. Known once the first records were read, like `isCopy`.
-   */
+  /** The prefix of all keys in the source. Valid, like `isCopy`, once records have been read. */
   scope(): string | Buffer
-  /**
-   * Whether the source is a copy of a database: every key occurs once, and entries without an
-   * expiry never expire.
-   */
+  /** Whether the source is a database dump: keys are unique, and no expiry means "never". */
   isCopy(): boolean
-  /** When the copy was made, by the clock of its cluster. Undefined if it is no export. */
+  /** When the export was made. Undefined if the source is not an export. */
   exportedAtMs(): number | undefined
-  /** Notes for the user about the data, in whole sentences. Known at the end. */
+  /** Notes for the user about the data, in whole sentences. Complete once all is read. */
   remarks(): readonly string[]
 }
 
-/** Reads the entries of a file or of standard input: an export, a table or JSON. */
+/** Reads the entries of a file or of standard input: an export, CSV or JSON. */
 export class FileSource implements ImportSource {
   private header: ExportHeader | undefined
   private readonly reading: ReadOptions
@@ -112,7 +104,7 @@ export class FileSource implements ImportSource {
     const { format, separator, encoding, keyColumn, valueColumn, trim, columns } = this.reading
     const as = input.choice('as', VALUE_TYPES)
     const how: unknown[] = [format, separator, encoding, keyColumn, valueColumn, as]
-    // Earlier releases recorded only the first options.
+    // Added only if given, so that checkpoints of releases without these options still match.
     if (trim || columns !== undefined) how.push(trim, columns)
     const prefix = input.text('prefix') ?? ''
     const withStamps = input.flag('stamps')
@@ -120,7 +112,7 @@ export class FileSource implements ImportSource {
     return CheckpointFile.of(this.path, terms, processClock.nowMs)
   }
 
-  /** An export with a prefix says nothing about keys outside of it. */
+  /** An export that was made with --prefix covers only the keys with that prefix. */
   scope(): string | Buffer {
     return this.header?.prefix === undefined ? '' : readKeyNotation(this.header.prefix)
   }

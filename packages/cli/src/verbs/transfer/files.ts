@@ -68,10 +68,7 @@ export async function runPut(call: VerbCall): Promise<VerbOutcome> {
   return 'found'
 }
 
-/**
- * The file's name without control characters, such as line breaks, which the cluster does not
- * accept.
- */
+/** Returns the file's base name, with the control characters that the cluster refuses replaced. */
 function nameOf(path: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what it is about.
   return basename(path).replaceAll(/[\x00-\x1f\x7f]/g, '_')
@@ -134,7 +131,7 @@ export async function runFetch(call: VerbCall): Promise<VerbOutcome> {
   return 'found'
 }
 
-/** Finds out where to write the file. In a directory it gets the name with which it was stored. */
+/** Resolves `--output`. If it is a directory, the file goes there under its stored name. */
 async function destinationOf(
   output: string,
   file: FileInfo,
@@ -149,7 +146,7 @@ async function destinationOf(
   throw invalid(`${path} exists`, 'To replace it, give its whole path with --output.')
 }
 
-/** Hidden names and names with a path are replaced by the key. */
+/** Returns the stored name, or the key if that name is empty, hidden or contains a path. */
 function ownNameOf({ name, key }: FileInfo): string {
   const isPlain = name !== '' && basename(name) === name && !/^\.|\\/.test(name)
   return isPlain ? name : key

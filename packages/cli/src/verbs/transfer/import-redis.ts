@@ -22,11 +22,11 @@ import { placeOf } from '../in-keyspace'
 import type { VerbCall, VerbOutcome } from '../verb'
 import { interrupted, meterOf } from './progress'
 
-/** Options of `cassio import` that apply to a Redis. */
+/** The options of `cassio import` that are valid with a Redis source. */
 const OPTIONS = new Set(['prefix', 'verify', 'extra', 'resume', 'once', 'password-file'])
 /** Below this replication lag, the user can switch from Redis to the cluster. */
 const IN_STEP_MS = 1_000
-/** With --json a line reports the delay this often. */
+/** With --json, the replication lag is printed at this interval. */
 const STATUS_EVERY_MS = 10_000
 
 /** `cassio import redis://HOST:PORT`. */
@@ -49,7 +49,6 @@ function checkOptions({ input }: VerbCall): void {
     throw invalid(`--verify and --${other} cannot be used together`)
 }
 
-/** The password for Redis; undefined if none was given. */
 function passwordOf({ input, environment }: VerbCall): string | undefined {
   const path = input.text('password-file')
   if (path !== undefined) return readSecretFile(path, 'the password file')
@@ -182,7 +181,7 @@ const COMPARES =
 const ONCE =
   'Redis does not report changes, so recent writes may be missing. Repeat the command to copy them.'
 
-/** `in step, you can switch now: 4ms behind  changes followed: 1,234`. Pure. */
+/** Returns `in step, you can switch now: 4ms behind  changes followed: 1,234`. Pure. */
 function renderStatus({ behindMs, changes }: FollowStatus): string {
   const lag = `${formatDuration(behindMs)} behind`
   const text = behindMs < IN_STEP_MS ? `in step, you can switch now: ${lag}` : lag
@@ -242,7 +241,7 @@ const REASON_TEXTS = Object.freeze({
   moved: 'that have moved to another node of the Redis Cluster; import that node, too',
 })
 
-/** `not copied: 3 keys of type ReJSON-RL, which Cassiopeia does not have, such as "a"`. */
+/** Returns a line such as `not copied: 3 keys of type ReJSON-RL, …, such as "a"`. */
 function skippedLine({ reason, keys, examples }: SkippedGroup): string {
   const text =
     reason.what === 'type'

@@ -25,7 +25,6 @@ import { FileSource, type ImportSource } from './file-source'
 import { runRedisImport } from './import-redis'
 import { interrupted, meterOf } from './progress'
 
-/** `cassio import FILE`. */
 export async function runImportVerb(call: VerbCall): Promise<VerbOutcome> {
   const { input } = call
   const path = String(input.operands[0])
@@ -47,14 +46,15 @@ function checkFlags(input: VerbInput, path: string): void {
 }
 
 /**
- * An import removes the key's column from the value, so a table of SQL would skip every such key.
- * @throws CassioError CASSIO_INVALID if the prefix is a table's, and the key one of its columns.
+ * Refuses to import into an SQL table's prefix with one of its primary key columns as --key. The
+ * import removes that column from the value, so the table would skip every imported row.
+ * @throws CassioError CASSIO_INVALID
  */
 async function refuseRowsAsKeys({ input, client }: VerbCall, prefix: string): Promise<void> {
   const key = input.text('key')?.toLowerCase()
   const ofSql = KEY_KINDS.sql.prefix
   if (!prefix.startsWith(ofSql) || key === undefined || input.flag('value')) return
-  // Nodes without SQL have no tables.
+  // This fails on nodes without SQL, which have no tables to protect.
   const schema = await client.sql.schema().catch(() => undefined)
   const table = schema?.tables.find(({ name }) => prefix === `${ofSql}${encodeURIComponent(name)}/`)
   if (!table?.primaryKey.some((column) => column.toLowerCase() === key)) return
@@ -64,10 +64,7 @@ async function refuseRowsAsKeys({ input, client }: VerbCall, prefix: string): Pr
   )
 }
 
-/**
- * Writes the entries of a source to the cluster, or compares the two. It handles the options that
- * all sources share, the progress and the totals.
- */
+/** Writes a source's entries to the cluster, or compares the two, and reports the totals. */
 class ImportJob {
   private readonly meter: ProgressMeter
   private readonly prefix: string
@@ -94,8 +91,8 @@ class ImportJob {
     const state = client && (await source.state(placeOf(call)))
     const skip = input.flag('resume') ? await state?.load() : undefined
     if (!input.flag('resume')) {
-      // Without this, a run that ends before it has saved its own state would leave the old one. A
-      // later --resume would then skip keys that may have been deleted since.
+      // Remove any old checkpoint now, in case this run ends before it saves its own. A later
+      // --resume would otherwise skip keys that may have been deleted since.
       await state?.remove()
     } else if (skip === undefined) {
       call.note('No interrupted import of this file was found, so it starts from the beginning.')
@@ -229,7 +226,7 @@ class ImportJob {
   }
 }
 
-/** `1,234 rows`, `1 row`, or the number alone. */
+/** Returns `1,234 rows`, `1 row`, or the number alone. */
 function count(number: number, what?: string): string {
   const text = number.toLocaleString('en')
   return what === undefined ? text : `${text} ${what}${number === 1 ? '' : 's'}`

@@ -4,7 +4,7 @@ import { ProgressMeter } from '@cassiopeia/transfer'
 import { renderFileProgress, renderTransfer } from '../../output/transfer'
 import type { VerbCall } from '../verb'
 
-/** Shows the progress of a file. @param totalBytes Undefined if the size is unknown. */
+/** Shows the progress of a file transfer. `totalBytes` is undefined if the size is unknown. */
 export class FileProgress {
   private readonly meter: ProgressMeter
 
@@ -27,7 +27,7 @@ export class FileProgress {
   }
 }
 
-/** Ends a transfer when the user interrupts it, or after --timeout-ms. */
+/** Returns a signal that aborts when the user interrupts, or after --timeout-ms. */
 export function transferSignal({ request }: VerbCall): AbortSignal {
   const { signal, timeoutMs } = request
   return timeoutMs === undefined
@@ -43,9 +43,9 @@ export function meterOf({ isWatched, showProgress }: VerbCall): ProgressMeter {
 }
 
 /**
- * Tells the user how to continue an interrupted transfer.
+ * Tells the user how to continue an interrupted transfer, and returns the error to throw.
  *
- * @param done What has been done; undefined if a later run cannot continue.
+ * @param done Describes the progress so far; undefined if the transfer cannot be resumed.
  */
 export function interrupted(
   { note }: VerbCall,

@@ -14,7 +14,6 @@ export function separatorOf(text: string | undefined): string | undefined {
   )
 }
 
-/** Parses `--columns`. */
 export function columnsOf(text: string | undefined): string[] | undefined {
   if (text === undefined) return undefined
   const names = text.split(',').map((name) => name.trim())

@@ -1,6 +1,6 @@
 import { type ConsistencyCode, ConsistencyLevel, consistencyName } from '@cassiopeia/protocol'
 
-/** The levels that replace those of datacenters on a node of an earlier release. */
+/** The levels to send to an older node, which does not know the datacenter levels. */
 const EARLIER_LEVELS: Readonly<Record<string, ConsistencyLevel | undefined>> = Object.freeze({
   LOCAL_ONE: 'ONE',
   LOCAL_QUORUM: 'QUORUM',

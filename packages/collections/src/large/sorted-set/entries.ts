@@ -3,11 +3,11 @@ import type { ScoredMember } from '../../scored-items'
 import { inconsistent } from '../collection'
 
 /**
- * A member with its score in the order tree, or a change of one. The member is a part of `bytes`,
- * because a view for each entry of a page would cost more than reading the page.
+ * A member with its score in the order tree, or a pending addition or removal of a member. The
+ * member is `bytes[from, to)`: a Buffer view per entry would cost more than reading the page.
  *
- * Stored: float64 score; a byte with the member's length, and `REMOVED`; the length as u32 if that
- * byte says `LONG`; the member.
+ * Stored as: float64 score; one byte with the member's length and the `REMOVED` bit; the length as
+ * u32 if that byte says `LONG`; the member.
  */
 export interface Entry {
   readonly score: number
@@ -36,7 +36,7 @@ export function scoredOf({ score, bytes, from, to }: Entry): ScoredMember {
   return { member: bytes.subarray(from, to), score }
 }
 
-/** Returns what an entry counts in `Collection.bytes`. */
+/** Returns how much an entry adds to `Collection.bytes`. */
 export function sizeOf({ from, to }: Entry): number {
   return SCORE_BYTES + to - from
 }
@@ -64,8 +64,8 @@ export function separatorOf(below: Entry, above: Entry): Entry {
 
 /**
  * Applies changes to sorted entries. An entry is only added if it is absent, and only removed if it
- * is present. So the sum of its signs says whether it remains, and their order does not matter.
- * @param changes This function sorts them.
+ * is present. So the sum of its signs says whether it remains, whatever the order of the changes.
+ * @param changes Is sorted in place.
  */
 export function applied(entries: Entry[], changes: Entry[]): Entry[] {
   if (changes.length === 0) return entries
@@ -109,7 +109,7 @@ export function writeEntry(target: Buffer, at: number, entry: Entry): number {
   return from + length
 }
 
-/** Returns a new buffer with the stored entries of `earlier`, followed by these. */
+/** Returns a new buffer with the bytes of `earlier`, followed by the encoded `entries`. */
 export function encodeEntries(entries: readonly Entry[], earlier: Buffer = NOTHING): Buffer {
   const bytes = Buffer.allocUnsafe(earlier.length + storedBytesOfAll(entries))
   bytes.set(earlier)
@@ -118,7 +118,7 @@ export function encodeEntries(entries: readonly Entry[], earlier: Buffer = NOTHI
   return bytes
 }
 
-/** The entry ends at its `to`. */
+/** Decodes the entry at offset `at`. The next entry begins at the result's `to`. */
 export function readEntry(bytes: Buffer, at: number): Entry {
   const head = bytes[at + SCORE_BYTES] ?? 0
   const isLong = (head & LONG) === LONG

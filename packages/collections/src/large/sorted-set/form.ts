@@ -16,8 +16,8 @@ import {
 import { LargeSortedSet } from './large-sorted-set'
 
 /**
- * Pages follow the order of the scores. A cursor is a score and the beginning of a member, which
- * separate two pages.
+ * Converts a large sorted set to and from pages, in score order. A cursor is a score and a member
+ * prefix that together separate two pages.
  */
 export const SORTED_SET_FORM: CollectionForm = Object.freeze({ append, page, tidy })
 

@@ -17,24 +17,24 @@ import { OrderWriter } from './order-writer'
 import { pickMembers } from './picks'
 import { storeSummary, summaryOf } from './summary'
 
-/** A read of more members than this, or of more bytes, is a scan. A larger removal is a trim. */
+/** Beyond these sizes, a read runs as a `Collection.scan`, and a removal trims the tree. */
 const SHORT_MEMBERS_MAX = 256
 const SHORT_BYTES_MAX = 256 * 1024
-/** A scan finds this many members in the order tree before it gives way to other work. */
+/** A scan looks up this many members in the order tree before it lets other work run. */
 const SEARCHES_MAX = 512
 /**
- * Additions pay for a step of `tidy` with this many bytes, which is less than a leaf has. So the
- * table of a sliding window does not grow. One command makes at most `TIDIES_MAX` steps.
+ * A command runs one step of `tidy` per this many bytes that it adds, up to `TIDIES_MAX` steps. A
+ * step can free a whole leaf, which is larger, so the table of a sliding window does not grow.
  */
 const TIDY_EVERY_BYTES = 1_024
 const TIDIES_MAX = 4
 
 /**
- * A large sorted set has two parts: a table from each member to its score (`member-table`), and a
- * tree of the members in their order (`order-tree`).
+ * A large sorted set has two parts: a table from each member to its score (`member-table.ts`), and
+ * a tree of the members in score order (`order-tree.ts`).
  *
- * A trim changes only the tree, and `tidy` deletes its members from the table later. Until then the
- * tree decides: a member in the table counts only if the tree has it, with the same score.
+ * A *trim* removes a long range from the tree only, and `tidy` deletes those members from the table
+ * later. Until then a member in the table counts only if the tree has it, with the same score.
  */
 export class LargeSortedSet implements SortedMembers {
   private tree: OrderTree
@@ -94,10 +94,10 @@ export class LargeSortedSet implements SortedMembers {
       compareEntries(entry, entryOf(score, bound)) < Number(isEqualBefore)
     const { score } = runNow(this.reader.at(0))
     if (score === runNow(this.reader.at(count - 1)).score) {
-      // With equal scores, only a separator can have another one.
+      // All members have `score`. Separators may not, so they are compared as if they had.
       return runNow(this.reader.search((entry) => isBefore(entry, score))).count
     }
-    // Redis leaves this case unspecified. The result is that of the small form's binary search.
+    // Redis leaves mixed scores unspecified. This mirrors the small form's binary search.
     const newReader = () => this.newReader()
     return this.collection.scan(['bisect', bound, isEqualBefore], function* () {
       const reader = newReader()
@@ -149,7 +149,7 @@ export class LargeSortedSet implements SortedMembers {
   remove(span: Span): undefined {
     if (span.from >= span.to) return
     if (span.to - span.from === this.count) {
-      // The key is deleted with its last member, which ends the generation.
+      // An empty set's key is deleted, and all its cells die with the key.
       this.collection.count = 0
       return
     }
@@ -180,18 +180,18 @@ export class LargeSortedSet implements SortedMembers {
     return tree.trimmed !== 0
   }
 
-  /** Returns a page of ZSCAN. @param args Those from which `request` was parsed. */
+  /** Returns a page of ZSCAN. @param args The arguments from which `request` was parsed. */
   scan(request: ScanRequest, args: readonly Buffer[]): ScanPage {
     if (request.cursor >= POSITIONS) return { next: 0, items: [] }
     return this.collection.scan(['zscan', ...args], () => this.readPage(request))
   }
 
-  /** A reader for one scan. */
+  /** Returns a new reader. Each scan needs its own. */
   newReader(): OrderReader {
     return new OrderReader(this.collection, this.tree.root)
   }
 
-  /** The reader for all that is read outside scans. */
+  /** The shared reader for reads outside scans. */
   private get reader(): OrderReader {
     this.shortReader ??= this.newReader()
     return this.shortReader
@@ -212,7 +212,7 @@ export class LargeSortedSet implements SortedMembers {
     storeSummary(this.collection, { tree, table: this.tableState })
   }
 
-  /** @returns undefined if the span has too many members, or too large ones. */
+  /** Reads a span without a scan. Returns undefined if it exceeds the `SHORT_` limits. */
   private readShort(span: Span): Entry[] | undefined {
     if (span.to - span.from > SHORT_MEMBERS_MAX) return undefined
     const found: Entry[] = []
@@ -262,11 +262,11 @@ export class LargeSortedSet implements SortedMembers {
 }
 
 interface StoredState extends MemberState {
-  /** The member's data in the table. A trimmed member may have some, but no score. */
+  /** The member's data in the table. A trimmed member may still have data, but no score. */
   readonly stored: Buffer | undefined
 }
 
-/** Returns the scores that the table has, without those of trimmed members. */
+/** Returns `scores`, with undefined for members that were trimmed from the tree. */
 function* untrimmed(
   reader: OrderReader,
   members: readonly Buffer[],
@@ -277,7 +277,7 @@ function* untrimmed(
   const stored = [...scores.keys()].filter((i) => scores[i] !== undefined)
   const compare = (a: number, b: number) =>
     scores[a]! - scores[b]! || Buffer.compare(members[a]!, members[b]!)
-  // In the order of the tree, one search after the other finds its pages decoded already.
+  // Search in tree order, so that each search finds most of its pages already decoded.
   for (const [done, i] of (yield* sortInSteps(collection, stored, compare)).entries()) {
     if ((yield* reader.indexOf(entryOf(scores[i]!, members[i]!))) < 0) found[i] = undefined
     if ((done + 1) % SEARCHES_MAX === 0) yield* pause(collection)

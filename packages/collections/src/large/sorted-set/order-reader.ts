@@ -6,7 +6,7 @@ import { entriesIn, type Part, pageName, partOf, partsIn, type Subtree } from '.
 
 /** A reader keeps this many decoded pages: enough for a few paths from the root to a leaf. */
 const KEPT_PAGES_MAX = 32
-/** Leaves of one branch are read together if their members are at most this large. */
+/** A branch's leaves are fetched in one read if their members total at most this size. */
 const TOGETHER_BYTES_MAX = 256 * 1024
 /** A scan gives way to other work after this many entries. */
 const STEP_ENTRIES = 1_024
@@ -14,13 +14,13 @@ const STEP_ENTRIES = 1_024
 /** The entries before a bound. */
 export interface Prefix {
   readonly count: number
-  /** The last of them, if it is in the leaf to which the bound belongs. */
+  /** The last of these entries, if it is in the leaf where the search ended. */
   readonly last: Entry | undefined
 }
 
 /**
- * Reads one state of the order tree. A reader keeps pages, which may be guesses,
- * so each scan needs one of its own.
+ * Reads one version of the order tree. A reader caches pages, which may be wrong guesses (see
+ * `Collection`), so each scan needs its own reader.
  */
 export class OrderReader {
   private readonly root: Part
@@ -79,7 +79,7 @@ export class OrderReader {
 
   /**
    * Visits the entries of a span in order, some at a time, until `visit` returns false.
-   * @returns false if `visit` has.
+   * @returns false if `visit` returned false.
    */
   *visitSpan(
     { from, to }: Span,

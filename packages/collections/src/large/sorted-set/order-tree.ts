@@ -16,24 +16,26 @@ import {
 } from './entries'
 
 /**
- * The order of a large sorted set: a B-tree with counts, whose changes wait in buffers on their way
- * down (a Bε-tree). Each page is one element, named by a number.
+ * Keeps the members of a large sorted set in order. It is a B-tree with counts, in which changes
+ * are buffered at each level on their way down (a Bε-tree). Each page is one element, named by a
+ * number.
  *
  *     summary     root: count, pending changes
  *     branches    up to 24 subtrees: separator, count, pending changes
  *     leaves      up to 4 KiB of entries, sorted
  *
- * A command appends its changes to those of the root. When a subtree has too many, they all move
- * into its page. So about thirty commands share the reading and writing of one page on each level.
- * A reader takes the pending changes along on its way down, and applies them to the leaf.
+ * A command appends its changes to the root's pending changes. When a subtree has too many pending
+ * changes, they all move down into its page. So about thirty commands share the cost of reading and
+ * writing one page on each level. A reader collects the pending changes on its way down, and
+ * applies them to the leaf.
  *
- * A subtree's `count` and `bytes` include its own pending changes, but not those above it. No
- * stored subtree has the count 0.
+ * A subtree's `count` and `bytes` include its own pending changes, but not those of higher levels.
+ * No stored subtree has the count 0.
  *
- * Rejected: one element for each entry, with counts for blocks of them. That writes a count on each
- * level for each change. Its ranges pass the tombstones of removed members, and bounds in the
- * summary help only at the ends: one old job would keep the lower bound of a queue in place. And a
- * name cannot hold a long member, so such members would lose their order.
+ * Rejected: one element per entry, with counts for blocks of entries. Each change would write a
+ * count on every level. Range reads would have to skip the tombstones of removed members, and
+ * bounds in the summary help only at the ends: one old job would keep a queue's lower bound in
+ * place. And an element's name cannot hold a long member, so long members would lose their order.
  *
  * @see Brodal and Fagerberg, "Lower bounds for external memory dictionaries", SODA 2003
  * @see docs/internals/formats/collections.md
@@ -45,11 +47,11 @@ export interface Subtree {
   readonly height: number
   /** The number of subtrees in its page; 0 for a leaf. */
   readonly width: number
-  /** Separates it from the subtree before it. It has no meaning for the first one of a page. */
+  /** The separator between this subtree and the previous one. Unused for a page's first subtree. */
   readonly low: Entry
   readonly count: number
   readonly bytes: number
-  /** Stored entries, in any order. */
+  /** The pending changes, as encoded entries in any order. */
   readonly pending: Buffer
 }
 
@@ -57,15 +59,15 @@ export interface OrderTree {
   readonly root: Subtree
   /** The highest number that a page ever had. */
   readonly lastPage: number
-  /** The first page of the subtrees that trims have cut off; 0 if there are none. */
+  /** The top page of a stack of subtrees that trims have cut off; 0 if there are none. */
   readonly trimmed: number
 }
 
-/** A subtree, and the changes from the levels above that belong to it. */
+/** A subtree, with the pending changes of higher levels that fall into its range. */
 export interface Part {
   readonly subtree: Subtree
   readonly changes: Entry[]
-  /** Includes `changes`, like `bytes`. */
+  /** `count` and `bytes` include `changes`. */
   count: number
   bytes: number
 }
@@ -113,7 +115,7 @@ export function encodeBranch(subtrees: readonly Subtree[]): Buffer {
   return page
 }
 
-/** @param firstLow The separator of the page itself. */
+/** @param firstLow The page's own separator, which becomes its first subtree's `low`. */
 export function decodeBranch(page: Buffer | undefined, firstLow: Entry): Subtree[] {
   if (page === undefined || page.length === 0) throw inconsistent()
   const subtrees: Subtree[] = []
@@ -146,7 +148,7 @@ function addChange(part: Part, change: Entry): void {
   part.bytes += change.sign * sizeOf(change)
 }
 
-/** Returns the subtree with the part's changes among its pending ones. */
+/** Returns the part's subtree, with the part's changes appended to its pending changes. */
 export function withPending({ subtree, changes, count, bytes }: Part): Subtree {
   if (changes.length === 0) return subtree
   const { page, height, width, low } = subtree

@@ -25,13 +25,13 @@ import {
   withPending,
 } from './order-tree'
 
-/** Limits a subtree's pending changes. Every round writes those of the root, in the summary. */
+/** Limits a subtree's pending changes. The root's are rewritten with every header. */
 const PENDING_BYTES_MAX = 768
-/** Limits a leaf with several entries. A reader decodes one in a few microseconds. */
+/** Limits a leaf, unless it has one entry. Such a leaf is decoded in a few microseconds. */
 const LEAF_BYTES_MAX = 4_096
-/** Limits a branch. Ten million short members then need four levels of branches. */
+/** The most subtrees in a branch. Ten million short members need four levels of branches. */
 const WIDTH_MAX = 24
-/** A branch with longer separators is split, down to two subtrees. */
+/** A branch whose separators exceed this size is split, but keeps at least two subtrees. */
 const SEPARATORS_BYTES_MAX = 16 * 1024
 
 /** Makes one change of the order tree: writes its pages, and returns the new tree. */
@@ -60,8 +60,8 @@ export class OrderWriter {
   }
 
   /**
-   * Takes entries that `trim` has cut off, and deletes their pages. They are a stack: each of its
-   * pages is a branch whose first subtree only names the next page.
+   * Takes up to `limit` entries that `trim` has cut off, and deletes their pages. Cut-off subtrees
+   * are kept in a stack of branch pages, whose first subtree only links to the next page.
    */
   takeTrimmed(limit: number): { readonly tree: OrderTree; readonly entries: Entry[] } {
     const name = pageName(this.trimmed)
@@ -85,7 +85,7 @@ export class OrderWriter {
     return { root, lastPage: this.lastPage, trimmed: this.trimmed }
   }
 
-  /** Returns the subtrees that replace a part: none if it is empty, several if it was split. */
+  /** Applies a part's changes. Returns its replacement: no subtree if empty, several if split. */
   private push(part: Part): Subtree[] {
     if (!isDue(part)) return [withPending(part)]
     const { height, low, page } = part.subtree
@@ -111,8 +111,8 @@ export class OrderWriter {
   }
 
   /**
-   * A missing page ends the command, which then runs again. The other parts are tried first, so
-   * that all missing pages of a level share one round trip.
+   * A page that is not fetched yet looks missing. That aborts the command, which then runs again.
+   * The other parts are tried first, so that all missing pages of a level share one round trip.
    */
   private pushEach(parts: readonly Part[]): Subtree[][] {
     let missing: unknown
@@ -173,7 +173,7 @@ export class OrderWriter {
     }
   }
 
-  /** @param page Becomes the first leaf, or is deleted if there are no entries. */
+  /** @param page Is reused for the first leaf, or deleted if there are no entries. */
   private writeLeaves(entries: readonly Entry[], low: Entry, page: number): Subtree[] {
     if (entries.length === 0) this.delete(page)
     const total = storedBytesOfAll(entries)
@@ -199,7 +199,7 @@ export class OrderWriter {
     return leaves
   }
 
-  /** @param page Becomes the first branch, or is deleted if there are no subtrees. */
+  /** @param page Is reused for the first branch, or deleted if there are no subtrees. */
   private writeBranches(subtrees: readonly Subtree[], low: Entry, page: number): Subtree[] {
     const { length } = subtrees
     if (length === 0) this.delete(page)
@@ -265,7 +265,7 @@ function areSparse(left: Subtree, right: Subtree): boolean {
   return left.bytes + right.bytes <= LEAF_BYTES_MAX / 2
 }
 
-/** Returns a leaf without a page. */
+/** Returns a leaf that has no page, and holds `entries` as pending changes. */
 function looseLeaf(entries: readonly Entry[]): Subtree {
   return withPending(partOf(EMPTY_LEAF, entries))
 }

@@ -6,9 +6,9 @@ import { pause, sortInSteps } from '../steps'
 import { scoredOf } from './entries'
 import type { OrderReader } from './order-reader'
 
-/** `pickCounted` cannot be suspended. It picks this many indexes in a few milliseconds. */
+/** The largest count for `pickCounted`, which cannot pause. It takes a few milliseconds. */
 const AT_ONCE_MAX = 8_192
-/** A step reads this many members, or decides on this many indexes. */
+/** The scan pauses after reading this many members, or after considering `STEP_INDEXES`. */
 const STEP_MEMBERS = 512
 const STEP_INDEXES = 65_536
 
@@ -30,11 +30,11 @@ export function* pickMembers(
     if (found.has(index)) continue
     const { member, score } = scoredOf(yield* reader.at(index))
     limit.take(member.length, 0)
-    // A view would keep the whole page in memory, which the limit does not count.
+    // Copy the member: a view would keep its whole page in memory, uncounted by the limit.
     found.set(index, { member: Buffer.from(member), score })
     if (found.size % STEP_MEMBERS === 0) yield* pause(collection)
   }
-  // Different indexes were sorted already.
+  // A positive count gives distinct, sorted indexes, so `found` already has their order.
   return count > 0 ? [...found.values()] : indexes.map((index) => found.get(index)!)
 }
 

@@ -11,7 +11,7 @@ export interface Source {
   readonly count: number
   /**
    * Visits all members, some at a time, until `visit` returns false.
-   * @returns false if `visit` has.
+   * @returns false if `visit` returned false.
    */
   visitAll(visit: (members: readonly ScoredMember[]) => Steps<boolean> | boolean): Steps<boolean>
   scoresOf(members: readonly Buffer[]): Steps<readonly (number | undefined)[]>

@@ -19,7 +19,7 @@ const Field = Object.freeze({
 
 export interface Summary {
   readonly tree: OrderTree
-  /** Counts trimmed members too, until they are deleted. */
+  /** The member table's state. It counts trimmed members too, until `tidy` deletes them. */
   readonly table: TableState
 }
 

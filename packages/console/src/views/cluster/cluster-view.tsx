@@ -22,7 +22,6 @@ interface ClusterViewProps {
   readonly onKey: (key: KeyName, keyspace?: string) => void
 }
 
-/** The state and the traffic of the cluster. */
 export function ClusterView({ status, traffic, theme, onKey }: ClusterViewProps) {
   const { answer, problem } = status
   if (answer === undefined) {

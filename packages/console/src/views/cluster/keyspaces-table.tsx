@@ -3,10 +3,9 @@ import { formatBytes, formatSpan, NONE, plural } from '../../format'
 import { numeric, Table } from '../../parts/table'
 import { usePoll } from '../../parts/use-poll'
 
-/** All nodes measure for such a list, so it is asked for less often than the status. */
+/** Sizes are polled less often than the status, because all nodes have to measure them. */
 const SIZES_MS = 30_000
 
-/** The keyspaces, with their settings and sizes. */
 export function KeyspacesTable({ keyspaces }: { readonly keyspaces: readonly KeyspaceInfo[] }) {
   const measured = usePoll<KeyspaceList>('/v1/keyspaces?sizes=true', SIZES_MS, true).answer
   return (

@@ -41,7 +41,7 @@ export function Repair({ status }: { readonly status: NodeStatus }) {
   )
 }
 
-/** How long ago a node compared its partitions. Each node compares those that it leads. */
+/** Formats the age of a node's oldest comparison, among the partitions whose repair it leads. */
 function sinceComparison(unverifiedMs: number | undefined): string {
   if (unverifiedMs === undefined) return NONE
   return unverifiedMs < 0 ? 'not all compared yet' : `${formatSpan(unverifiedMs)} ago`
@@ -87,10 +87,7 @@ interface Reason {
   readonly nodes: string[]
 }
 
-/**
- * A node gives the same reason for each partition, except for its number, so reasons are grouped
- * without digits.
- */
+/** Groups failures by reason, ignoring digits, because each names its own partition number. */
 function reasonsOf(failures: RepairProgress['failures']): readonly Reason[] {
   const found = new Map<string, Reason>()
   for (const { node, reason } of failures) {

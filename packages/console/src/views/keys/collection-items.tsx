@@ -25,10 +25,10 @@ interface CollectionItemsProps {
 
 const PAGE_ITEMS = 50
 
-/** Where a page begins. A small collection comes in one answer, which has several pages. */
+/** Where a page begins. A small collection arrives in one answer, which may fill several pages. */
 interface Start {
   readonly cursor: string
-  /** How many items of the cursor's answer belong to earlier pages. */
+  /** How many items of the answer for `cursor` belong to earlier pages. */
   readonly skipped: number
   /** How many items all earlier pages had. */
   readonly index: number
@@ -93,7 +93,7 @@ export function CollectionItems(props: CollectionItemsProps) {
   const close = () => setWork(undefined)
   const finish = (verb: string) => {
     close()
-    // Items may now stand before this page, and its indexes would be wrong.
+    // The new element may lie before this page, which would shift its indexes.
     if (verb === 'added' && type === 'list') setStarts(FIRST)
     again()
     onChange(`The ${words.item} is ${verb}.`)
@@ -152,7 +152,7 @@ export function CollectionItems(props: CollectionItemsProps) {
       {answer?.note !== undefined && <p class="quiet">{answer.note}</p>}
       {answer !== undefined && answer.items.length > 0 && (
         <ItemTable
-          // Each page begins scrolled to its top.
+          // A new key remounts the table, so that each page starts scrolled to the top.
           key={first}
           type={type}
           items={answer.items}

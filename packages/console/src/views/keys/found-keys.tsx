@@ -17,7 +17,7 @@ interface FoundKeysProps {
   readonly onFolder: (prefix: KeyName) => void
 }
 
-/** The keys and folders of a filter. Below them are the system prefixes that it leaves out. */
+/** Lists the keys and folders that match a filter, and links to the hidden system prefixes. */
 export function FoundKeys(props: FoundKeysProps) {
   const { filter, layout, permits, round, selected, onSelect, onFolder } = props
   const { keyspace, prefix, type, except } = filter

@@ -27,7 +27,7 @@ interface ItemEditorProps {
 type FieldDraft = readonly [name: WordDraft, value: WordDraft]
 const NEW_FIELD: FieldDraft = [draftOf(), draftOf()]
 
-/** Shows an item in full, and adds or changes it. It only replaces what the user has seen. */
+/** Shows an item in full, and adds or changes it. A save fails if the item changed meanwhile. */
 export function ItemEditor({ name: key, type, item, mayWrite, onDone, onCancel }: ItemEditorProps) {
   const keyspace = useKeyspace()
   const words = TYPE_WORDS[type]

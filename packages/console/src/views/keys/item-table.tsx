@@ -10,7 +10,7 @@ interface ItemTableProps {
   readonly onRemove: (item: Item) => void
 }
 
-/** No more fields of a stream's entry fit on one line. */
+/** At most this many fields of a stream's entry fit on one line. */
 const FIELDS_SHOWN = 12
 
 export function ItemTable({ type, items, mayWrite, onOpen, onRemove }: ItemTableProps) {

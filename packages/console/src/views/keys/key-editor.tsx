@@ -13,7 +13,7 @@ import { covers, type Permits } from '../../permits'
 interface KeyEditorProps {
   /** Absent for a new key. */
   readonly name?: KeyName
-  /** For a new key: a user that may not read it replaces any value. */
+  /** Set for a new key. A user who may write but not read the key overwrites any value. */
   readonly permits?: Permits
   /** The version that is edited. */
   readonly value?: KeyValue
@@ -96,7 +96,7 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
             value={newName}
             onInput={(event) => {
               setNewName(event.currentTarget.value)
-              // The version that was seen belongs to the earlier name.
+              // The ETag in `seen` belongs to the previous name.
               setSeen(undefined)
               setOther(undefined)
             }}

@@ -42,7 +42,7 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
     [id, reloads],
   )
   useChange(name, id, work !== undefined, reload)
-  // The element that had the focus may be gone.
+  // Focus the heading after a change, because the element that had the focus may be gone.
   useEffect(() => heading.current?.focus(), [changes])
   const finish = (said: string) => {
     setWork(undefined)

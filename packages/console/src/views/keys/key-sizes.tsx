@@ -19,7 +19,7 @@ interface KeySizesProps {
   readonly onFolder: (prefix: KeyName) => void
 }
 
-/** The largest folders and keys below a prefix. System prefixes take space too, so they count. */
+/** The largest folders and keys under a prefix. System prefixes count too: they take space. */
 export function KeySizes({ filter, round, onSelect, onFolder }: KeySizesProps) {
   const { state, problem, isRunning, stop } = useSteps(
     (signal) => measure({ ...filter, except: [] }, SEPARATORS, signal),

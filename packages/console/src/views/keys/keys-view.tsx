@@ -40,7 +40,7 @@ export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement 
   const [type, setType] = useState<KeyType>()
   const [layout, setLayout] = useState<Layout | 'sizes'>('folders')
   const [isDeleting, setDeleting] = useState(false)
-  /** Counts the user's requests to read the keys again, and the changes of single keys. */
+  /** `reloads` counts the user's requests to reload; `changes` counts edits of single keys. */
   const [reloads, setReloads] = useState(0)
   const [changes, setChanges] = useState(0)
   const filter: KeyFilter = {
@@ -56,14 +56,14 @@ export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement 
 
   const show = (event: Event) => {
     event.preventDefault()
-    // A folder's name may be bytes, which the field only describes.
+    // Keep the prefix if the field is unchanged: the field shows binary prefixes only escaped.
     if (draft !== showKey(prefix)) setPrefix(draft)
     reload()
   }
   const openFolder = (folder: KeyName) => {
     setPrefix(folder)
     setDraft(showKey(folder))
-    // The button that had the focus is about to go.
+    // Move the focus, because the button that has it is about to be removed.
     document.querySelector<HTMLElement>('.found')?.focus({ preventScroll: true })
   }
   const close = () => {
@@ -136,7 +136,7 @@ export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement 
           )}
           {mayRead &&
             (layout === 'sizes' ? (
-              // Measuring reads all keys, so a change of one key does not begin it again.
+              // Measuring reads all keys, so a change of one key does not restart it.
               <KeySizes {...shared} round={reloads} />
             ) : (
               <FoundKeys

@@ -35,7 +35,7 @@ export function RemoveItemDialog(props: RemoveItemDialogProps) {
       const given = problemOf(error)
       const changed = `this ${noun} has changed, moved or gone since you saw it; nothing was removed`
       setProblem(isConflict(given) ? new Problem(409, changed) : given)
-      // An equal element may have moved to this index, and a second attempt would remove it too.
+      // Allow no retry if it may have been applied: an equal element may be at this index by now.
       setBusy(given.mayBeApplied)
     }
   }

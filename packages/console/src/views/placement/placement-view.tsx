@@ -13,9 +13,9 @@ import type { Permits } from '../../permits'
 import { MembersByAngle } from './members-by-angle'
 import { type PlacedKey, StarChart } from './star-chart'
 
-/** Keys in the chart before the user names one. */
+/** How many sample keys the chart shows. */
 const SAMPLE_KEYS = 24
-/** The chart's centre while there are no keys. */
+/** The key at the chart's centre while the keyspace has no keys. */
 const EXAMPLE = 'example'
 
 interface PlacementViewProps {
@@ -41,7 +41,7 @@ export function PlacementView({ permits, keyspaces, selected, onSelect }: Placem
   )
   const { again } = placement
   const epoch = found.answer?.where.epoch
-  // The cluster map has changed since the vectors were read.
+  // Reads the vectors again if the cluster map has changed since they were read.
   useEffect(() => {
     if (epoch !== undefined && placement.answer !== undefined && epoch !== placement.answer.epoch) {
       again()

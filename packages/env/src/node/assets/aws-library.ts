@@ -2,10 +2,10 @@ import { join } from 'node:path'
 import type { AwsCredentialChain } from '../../ports/aws-credentials'
 import { loadBuiltIn } from './built-in'
 
-/** Defined by the bundler: the path of the library's own bundle, relative to this one. */
+/** Defined by the bundler: the path of the AWS library's bundle, relative to this bundle. */
 declare const AWS_CHAIN_FILE: string | undefined
 
-/** A request of the library to one of AWS's services, such as STS. */
+/** A request that the AWS library makes to a service such as STS. */
 export interface AwsRequest {
   readonly method: string
   readonly protocol: string

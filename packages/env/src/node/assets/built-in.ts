@@ -4,9 +4,8 @@ import { runInThisContext } from 'node:vm'
 import { Worker, type WorkerOptions } from 'node:worker_threads'
 
 /**
- * Reads the files that belong to the program. `npm run binary` makes a single executable with
- * Node.js and all these files, each stored under its name without folders. Otherwise they are next
- * to the modules.
+ * Reads the files that ship with the program. They lie next to the modules, unless `npm run binary`
+ * has built a single executable, which embeds Node.js and each file under its base name.
  */
 
 /** The module `node:sea` of Node.js 20.12 and later. */
@@ -20,7 +19,6 @@ const executable = thisExecutable()
 /** Whether this process runs from a single executable that contains Node.js and all modules. */
 export const isOneFile: boolean = executable !== undefined
 
-/** Reads a text file of the program. */
 export function readBuiltIn(path: string): string {
   return readBuiltInBytes(path).toString()
 }
@@ -47,7 +45,7 @@ export function loadBuiltIn(path: string): Record<string, unknown> {
   return module.exports
 }
 
-/** Starts a thread that runs such a module. */
+/** Starts a thread that runs a bundled module of the program. */
 export function startBuiltIn(path: string, options: WorkerOptions): Worker {
   return executable === undefined
     ? new Worker(path, options)
@@ -55,8 +53,8 @@ export function startBuiltIn(path: string, options: WorkerOptions): Worker {
 }
 
 /**
- * Undefined in older versions of Node.js, and in another program's executable that contains our
- * packages.
+ * Returns the `node:sea` module if this process is our single executable. Undefined otherwise, also
+ * in older versions of Node.js and in another program's executable that embeds our packages.
  */
 function thisExecutable(): Executable | undefined {
   try {

@@ -3,16 +3,13 @@ import { promises } from 'node:fs'
 import { resolve } from 'node:path'
 import { IS_WINDOWS } from '../platform'
 
-/**
- * The result of `fs.statfs`. Only Node.js 26 and the releases that have adopted it return `frsize`.
- */
+/** The result of `fs.statfs`. It has `frsize` only in Node.js 26, and where backported. */
 export interface FileSystemSize {
   /**
    * The number of free blocks for ordinary users. `bfree` also counts those reserved for the
    * superuser.
    */
   readonly bavail: number
-  /** The total number of blocks. */
   readonly blocks: number
   /**
    * The preferred size of a write in bytes. On most file systems, but not all, it equals the size
@@ -24,8 +21,8 @@ export interface FileSystemSize {
 }
 
 /**
- * Up to this value `bsize` is the size of a block. A file system where they differ reports the size
- * of a buffer, 64 KiB or more.
+ * A `bsize` up to this value is the block size. File systems whose `bsize` is not the block size
+ * report a buffer size, 64 KiB or more.
  */
 const UNIT_BYTES_SURE = 4_096
 const DF_MS_MAX = 5_000
@@ -43,7 +40,7 @@ export class FreeSpace {
   private readonly unitByPath = new Map<string, Promise<number>>()
 
   /**
-   * @param statfs Replaced in tests by another file system.
+   * @param statfs Tests replace it.
    * @param df Returns the output of `df -P -k`.
    */
   constructor(
@@ -73,7 +70,7 @@ export class FreeSpace {
   }
 }
 
-/** The total in KiB comes before the used and free space, the percentage and the path. */
+/** Derives the block size from `df`'s columns: total KiB, used, free, percentage, path. */
 function unitOf(text: string, { blocks, bsize }: FileSystemSize): number {
   const totalKib = /\s(\d+)\s+\d+\s+-?\d+\s+\S+\s+\//.exec(text)?.[1]
   // The total is rounded, but the size of a block is a power of two.

@@ -9,17 +9,17 @@ import { systemCode } from '../../system-error'
 import { IS_WINDOWS } from '../platform'
 
 const HELD_CODES: readonly unknown[] = ['EPERM', 'EBUSY', 'EACCES']
-/** A lack of permission has the same codes, so these pauses also delay that error, by 2.5 s. */
+/** A real lack of permission has the same codes, so these retries delay that error by 2.5 s. */
 const PAUSES_MS: readonly number[] = [10, 20, 40, 80, 160, 320, 640, 1_280]
 
-/** The options with which `rm` deletes a folder. It then repeats by itself, for 2.8 s. */
+/** The options of `rm` for deleting a folder. On Windows, `rm` then retries for 2.8 s. */
 export const REMOVE_FOLDER = Object.freeze({
   recursive: true,
   force: true,
   maxRetries: IS_WINDOWS ? 7 : 0,
 })
 
-/** Makes a call that fails on Windows while another program has its file open. */
+/** Makes a call, and on Windows retries it while another program has the file open. */
 export function patiently(call: () => Promise<void>): Promise<void> {
   return IS_WINDOWS ? retryWhileHeld(call) : call()
 }
@@ -28,7 +28,7 @@ export function renameFile(from: string, to: string): Promise<void> {
   return patiently(() => promises.rename(from, to))
 }
 
-/** Blocks the event loop while it waits, so it is for commands and not for nodes. */
+/** Blocks the event loop while it waits, so use it in CLI commands and not in nodes. */
 export function renameFileSync(from: string, to: string): void {
   if (IS_WINDOWS) retryWhileHeldSync(() => renameSync(from, to))
   else renameSync(from, to)

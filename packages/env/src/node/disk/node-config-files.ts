@@ -13,7 +13,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import type { ConfigFiles, FileAccess, FileFacts } from '../../ports/config-files'
 import { IS_WINDOWS } from '../platform'
 
-/** `read` fails when the pipe closes without a line, which happens only if the parent has died. */
+/** Shell script: if its stdin closes without a line, the parent has died, and it restores $1. */
 const AT_DEATH = `trap '' HUP INT TERM PIPE; echo; read -r line ||
   if [ -z "$2" ]; then rm -f -- "$1"
   elif [ -n "$3" ] || ! mv -f -- "$2" "$1"; then cat < "$2" > "$1" && rm -f -- "$2"; fi`
@@ -55,7 +55,7 @@ export class NodeConfigFiles implements ConfigFiles {
     try {
       if (bytes === undefined) return
       const { size } = await file.stat()
-      // Only the part beyond the old end needs new space, so it is written first.
+      // Write the part beyond the old end first: if the disk is full, the old content survives.
       await writeRange(file, bytes, size, bytes.length).catch(async (error) => {
         await file.truncate(size)
         throw error
@@ -82,7 +82,7 @@ export class NodeConfigFiles implements ConfigFiles {
     inPlace = false,
   ): Promise<() => Promise<void>> {
     if (IS_WINDOWS) return async () => {}
-    // Nodes do not need this module.
+    // Loaded lazily, because nodes never need this module.
     const { spawn } = require('node:child_process') as typeof import('node:child_process')
     const child = spawn(
       '/bin/sh',

@@ -63,19 +63,19 @@ const ZEROS_MAX = 64
 
 /**
  * The errors of file systems that cannot sync directories, such as folders shared by VirtualBox or
- * a Samba server. If a sync was tried and failed, the error is EIO, ENOSPC or EDQUOT.
+ * a Samba server. A sync that is supported but fails gives EIO, ENOSPC or EDQUOT instead.
  */
 const NO_DIRECTORY_SYNC: readonly unknown[] = ['EINVAL', 'ENOTSUP']
 
 export class NodeDisk implements Disk {
-  /** `ThreadWorkers` passes these guards on to the disks of its threads. */
+  /** Stop writes once a directory's lock is lost. `ThreadWorkers` passes them on to its threads. */
   readonly guards = new LockGuards()
   private readonly freeSpace = new FreeSpace()
   private hasWarned = false
 
   /**
-   * @param readsInPool False for threads that run jobs. They read on their own time, and leave
-   *   libuv's pool to requests.
+   * @param readsInPool False in worker threads. They read synchronously, and leave libuv's pool to
+   * client requests.
    */
   constructor(
     private readonly logger: Logger = silentLogger,
@@ -195,7 +195,7 @@ class NodeDiskFile implements DiskFile {
     /** The offset of the next append. No other process writes to the file. */
     private position: number,
     private readonly readsInPool: boolean,
-    /** See `FileLock.guard`. */
+    /** Throws if the directory's lock was lost: see `FileLock.guard`. */
     private readonly guard?: (() => void) | undefined,
   ) {}
 
@@ -231,8 +231,8 @@ class NodeDiskFile implements DiskFile {
 
   preallocate(length: number): Promise<void> {
     return this.change('write', async () => {
-      // `ftruncate` would allocate no blocks. They would be allocated when written, which requires
-      // the journal.
+      // Write real zeros. `ftruncate` would allocate no blocks, so later writes would have to
+      // allocate them, which goes through the file system's journal.
       const { size } = await fs.fstat(this.descriptor)
       for (let at = size; at < length; ) {
         const bytesWritten = await fs.writev(this.descriptor, zeros(length - at), at)
@@ -325,16 +325,16 @@ class NodeDiskFile implements DiskFile {
 const OTHERS_MODE = 0o007
 
 /**
- * Makes a file private. Earlier releases created files that every user could read. Access for a
- * group was given on purpose and stays, and files of other users are not changed.
+ * Makes a file private if all users have access, as earlier releases allowed. A file that is open
+ * only to its group was set so on purpose, and is left alone, as are files of other users.
  */
 async function makePrivate(descriptor: number, { mode, uid }: Stats): Promise<void> {
   if ((mode & OTHERS_MODE) === 0 || uid !== process.getuid?.()) return
-  // A read-only file system can still be read.
+  // A failure is ignored, so that files on a read-only file system can still be read.
   await fs.fchmod(descriptor, PRIVATE_FILE).catch(() => {})
 }
 
-/** This many zeros, or as many as one call can write. */
+/** Returns buffers with `length` zeros in all, or as many as one call can write. */
 function zeros(length: number): Buffer[] {
   const buffers: Buffer[] = []
   for (let left = length; left > 0 && buffers.length < ZEROS_MAX; left -= ZEROS.length) {

@@ -1,10 +1,11 @@
 /**
- * The system's own lock on macOS and Windows: a file that a process keeps open exclusively. The
- * lock ends when the process dies, but not when it is merely stopped.
+ * An operating-system lock for macOS and Windows: a file that a process keeps open exclusively. The
+ * lock ends when the process dies, but not when it is merely paused.
  *
- * It is an empty file next to the process's sign of life, because on Windows no other process can
- * read it. The sign keeps its counter, for processes that cannot see this lock: those of earlier
- * releases, of containers and of other hosts.
+ * The file accompanies the process's *sign*, the heartbeat file of `sign-of-life.ts`. It is a
+ * separate, empty file, because on Windows no other process can read a locked file. The sign keeps
+ * its heartbeat counter for processes that cannot see this lock: earlier releases, containers and
+ * other hosts.
  */
 
 import { close, constants, open, promises } from 'node:fs'
@@ -21,7 +22,7 @@ const fs = { close: promisify(close), open: promisify(open) }
 interface ExclusiveOpen {
   /** The flags with which the owner opens the file. */
   readonly hold: number
-  /** The flags of a process that checks. Two such processes do not refuse each other. */
+  /** The flags with which others test the lock. Two such probes do not block each other. */
   readonly probe: number
   /** The error that a process gets while the owner has the file open. */
   readonly refusal: string
@@ -42,50 +43,50 @@ const BY_SYSTEM: Readonly<Partial<Record<NodeJS.Platform, ExclusiveOpen>>> = Obj
 })
 
 /**
- * A file's name ends with its owner's system if it lies on that machine's own disk. On other disks
- * it has this ending: they may be shared with hosts that do not see the lock.
+ * The file's extension is the owner's platform if the file is on that machine's own disk. Other
+ * disks may be shared with hosts that do not see the lock; there the file has this extension.
  */
 const ANY_DISK = 'held'
 const ENDINGS: readonly string[] = Object.freeze([ANY_DISK, ...Object.keys(BY_SYSTEM)])
 
 /**
- * Creates and locks the file for a sign.
- * @returns a function that unlocks and removes it; undefined if there is no such lock here.
+ * Creates and locks the exclusive file for the sign at the path `sign`.
+ * @returns a function that unlocks and removes the file; undefined if such locks do not work here.
  */
 export async function holdExclusively(sign: string): Promise<(() => Promise<void>) | undefined> {
   const system = BY_SYSTEM[process.platform]
   if (system === undefined) return undefined
   const path = `${sign}.${(await isOnOwnDisk(sign)) ? process.platform : ANY_DISK}`
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | system.hold
-  // Any error that does not come from the lock happens again when the sign is created.
+  // Errors are ignored: one that is not about the lock recurs when the sign is created.
   const descriptor = await fs.open(path, flags, PRIVATE_FILE).catch(() => undefined)
   const release = async (): Promise<void> => {
     if (descriptor !== undefined) await fs.close(descriptor)
     await removeIfExists(path)
   }
-  // A file system or a runtime may ignore the flag, so the lock counts only if it refuses us too.
+  // A file system or runtime may ignore the flag, so trust the lock only if it blocks our probe.
   if (descriptor !== undefined && (await isHeld(path, system)) === true) return release
   await release().catch(() => {})
   return undefined
 }
 
-/** Whether the process of a sign is alive by its lock; undefined if the lock does not tell. */
+/** Whether the sign's owner still holds its lock, and so is alive. Undefined if unknown. */
 export async function isHeldExclusively(sign: string): Promise<boolean | undefined> {
   const system = BY_SYSTEM[process.platform]
   if (system === undefined) return undefined
   const held =
     (await isHeld(`${sign}.${process.platform}`, system)) ??
     ((await isHeld(`${sign}.${ANY_DISK}`, system)) || undefined)
-  // Only if both processes have the file on their own disk, they are on the same machine.
+  // A free lock proves death only on the same machine, so the file must be on our own disk too.
   return held === false && !(await isOnOwnDisk(sign)) ? undefined : held
 }
 
-/** The paths that the file for a sign can have. */
+/** Returns all paths that the exclusive file of a sign can have. */
 export function exclusivePaths(sign: string): string[] {
   return ENDINGS.map((ending) => `${sign}.${ending}`)
 }
 
-/** The name of the sign that a file belongs to; undefined for other files. */
+/** Returns the name of the sign that an exclusive file belongs to; undefined for other files. */
 export function signOfExclusive(name: string): string | undefined {
   const at = name.lastIndexOf('.')
   return at > 0 && ENDINGS.includes(name.slice(at + 1)) ? name.slice(0, at) : undefined
@@ -101,7 +102,7 @@ async function isHeld(path: string, system: ExclusiveOpen): Promise<boolean | un
   }
 }
 
-/** The numbers of file system types are not fixed on these systems, so devices are compared. */
+/** Compares devices with the temporary directory: file system type numbers vary here. */
 async function isOnOwnDisk(sign: string): Promise<boolean> {
   try {
     const [there, own] = await Promise.all([promises.stat(dirname(sign)), promises.stat(tmpdir())])

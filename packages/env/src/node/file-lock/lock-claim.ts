@@ -40,10 +40,7 @@ export async function isInPidScope(claim: Claim): Promise<boolean> {
   return claim.pidScope === undefined || claim.pidScope === (await ownPidScope())
 }
 
-/**
- * Whether the process that wrote `claim` is still running, given that its pid can be looked up
- * here.
- */
+/** Whether the process that wrote `claim` is still running. Requires `isInPidScope`. */
 export function runsHere(claim: Claim): boolean {
   if (claim.pid === 0 || !pidExists(claim.pid)) return false
   const start = startOf(claim.pid)

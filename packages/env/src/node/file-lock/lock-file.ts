@@ -49,19 +49,19 @@ import {
 import { readIfExists, removeIfExists } from './shared-files'
 
 /**
- * A process that replaces a dead owner's file may die, too, and its lock must then be replaced in
- * the same way. Each further level needs one more crash at exactly that moment.
+ * Limits nested takeover locks. A process may die while it replaces a dead owner, and its takeover
+ * lock must then be replaced too. Each further level needs another crash at exactly that moment.
  */
 const takeoverDepthMax = 4
 const attemptsMax = 16
-/** On file systems without hard links a claim may be visible before it is complete. */
+/** How long to wait for a claim to be complete. Without hard links, it can appear half written. */
 const wholeAfterMs = 100
 /**
  * A file that is still empty after this time belongs to a process that was killed before it could
  * write its claim.
  */
 const unwrittenMsMax = 60_000
-/** An owner restores its lock file at its next beat, unless it runs an earlier release. */
+/** How many beats to wait for an owner to restore its lock file. Earlier releases never do. */
 const beatsToRestore = 2
 
 export interface FileLock extends DiskLock {
@@ -82,9 +82,9 @@ export interface LockFiles {
 }
 
 /**
- * The guard for the owner's other threads, which have no lease and keep running at a breakpoint. A
- * successor replaces the claim and removes the sign before it uses any file. A cleanup job that has
- * deleted only one of the two does not end the lock.
+ * The guard for the owner's other threads, which have no lease and keep running while the main
+ * thread is stopped in a debugger. The lock is lost only if both the claim and the sign are gone: a
+ * new owner removes both before it uses any file, while a cleanup job may have deleted just one.
  * @throws Error with code 'ELOCKED'
  */
 export function checkNotTaken({ path, claim, sign }: LockFiles): void {
@@ -188,7 +188,7 @@ class LockFile implements FileLock {
   private async restoreFiles(): Promise<void> {
     const isSignGone = await this.sign.isGone()
     const isHeld = await this.claimant.holds(this.path)
-    // This must follow the reads, because the pause may have come between them.
+    // This check must follow the reads, because the process may have been paused between them.
     this.checkLease()
     if (isHeld && !isSignGone) return
     const other = isHeld ? undefined : await readClaim(this.path)
@@ -206,7 +206,7 @@ class LockFile implements FileLock {
 
 /** A process that tries to acquire a lock, including the further locks that this may need. */
 class Claimant {
-  /** A dead owner is checked again before it is replaced. That must not double the wait. */
+  /** Signs already seen to be silent, so that rechecking a dead owner does not wait again. */
   private readonly stopped = new Map<string, string>()
 
   constructor(
@@ -241,16 +241,16 @@ class Claimant {
 
   /**
    * Whether the lock file has our claim, and no process is about to replace it. Call it after a
-   * beat. A process that replaces a claim first takes the second lock and then reads the counter.
-   * So either it sees the beat, or we see its second lock, or else the claim that it has put.
+   * beat. A challenger first takes the takeover lock, and then reads our sign's counter. So either
+   * the challenger sees our beat, or we see its takeover lock, or we see its claim.
    */
   isUnchallenged(path: string): boolean {
     return !existsSync(takeoverPath(path)) && hasClaim(path, this.claim)
   }
 
   async removeClaim(path: string): Promise<void> {
-    // Our file may have been deleted by hand, and the lock acquired by another process. Its file
-    // must stay.
+    // Our lock file may have been deleted by hand, and another process may have acquired the lock
+    // since. That process's file must stay.
     if (await this.holds(path)) await removeIfExists(path)
   }
 
@@ -327,8 +327,7 @@ class Claimant {
       if (systemCode(error) === 'EEXIST') return false
       throw error
     }
-    // A process that took too long to write its claim may have been replaced, because the claim
-    // seemed torn.
+    // If we were slow to write, another process may have taken the claim for torn and replaced it.
     return (await readIfExists(path)) === this.claim
   }
 
@@ -358,8 +357,8 @@ class Claimant {
     const isLocal = await isInPidScope(owner)
     if (isLocal && !runsHere(owner)) return false
     if (owner.id === undefined) return true
-    // That a process with this pid runs here is not enough: the directory may be a copy of the one
-    // that it uses.
+    // A running process with this pid is not enough: this directory may be a copy of the one that
+    // the process uses.
     return (await showsLife(dirname(path), owner.id, this.times, this.stopped)) ?? isLocal
   }
 }
@@ -384,7 +383,7 @@ function takeoverPath(path: string): string {
   return `${path}.takeover`
 }
 
-/** The name as a part of a file name, without spaces and commas. */
+/** Returns the lock file's base name, escaped so that it has no spaces or commas. */
 function lockName(path: string): string {
   return encodeURIComponent(basename(path))
 }
@@ -402,8 +401,8 @@ function isForLock(id: string, path: string): boolean {
 const WITHOUT_LINKS: readonly unknown[] = Object.freeze(['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK'])
 
 /**
- * Whether a file is so old that its process cannot still be about to write a line. By the wall
- * clock, since files have no other time.
+ * Whether a file is so old that its process cannot still be about to write its claim. This uses the
+ * wall clock, because files have no other time.
  */
 async function isOld(path: string): Promise<boolean> {
   const found = await promises.stat(path).catch(() => undefined)

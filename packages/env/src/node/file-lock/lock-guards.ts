@@ -10,17 +10,17 @@ interface HeldLock {
   readonly guard: () => void
 }
 
-/** A lock as another thread gets it. */
+/** A held lock as plain data, which can be sent to another thread. */
 export type SharedLock = Omit<HeldLock, 'guard'>
 
 /**
- * The locks of a disk that a paused process can lose. Each guards the files in its directory and
- * below, so that no user of the disk can forget the check.
+ * Tracks those locks of a disk that a paused process can lose. A lock's guard is checked around
+ * each change of a file under the lock's directory, so no user of the disk can forget the check.
  */
 export class LockGuards {
   private held = new Set<HeldLock>()
 
-  /** @throws as `acquireLockFile`. */
+  /** Acquires a lock, and registers its guard. Throws like `acquireLockFile`. */
   async lock(path: string): Promise<DiskLock> {
     const lock = await acquireLockFile(path)
     if (lock.guard === undefined) return lock
@@ -38,12 +38,12 @@ export class LockGuards {
     return [...this.held].map(({ prefix, files }) => ({ prefix, files }))
   }
 
-  /** Guards the files of another thread's locks, in place of those before. */
+  /** Replaces the tracked locks by those that another thread's `share` has returned. */
   adopt(locks: readonly SharedLock[]): void {
     this.held = new Set(locks.map((each) => ({ ...each, guard: () => checkNotTaken(each.files) })))
   }
 
-  /** The guard of the nearest lock above a file; undefined if the file needs none. */
+  /** Returns the guard of the innermost locked directory that contains `path`, if any. */
   of(path: string): Guard {
     if (this.held.size === 0) return undefined
     const whole = resolve(path)

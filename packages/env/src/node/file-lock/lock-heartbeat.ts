@@ -1,17 +1,17 @@
 /**
- * Shows that the owner of a lock is alive, also to processes in other containers or on other hosts,
- * which cannot look up its pid. The sign is a file `owner-LOCK-ID` next to the lock:
+ * Shows that the owner of a lock is alive, even to processes in other containers or on other hosts,
+ * which cannot look up its pid. The *sign* is a file `owner-LOCK-ID` next to the lock file. It
+ * works in one of two ways:
  *
- * - Where the file system shares locks among all processes that can see the file, the owner holds
- *   the system's own lock on it (flock). That lock ends when the owner dies, but not when it is
- *   merely stopped.
- * - Elsewhere the file contains a counter that the owner raises, and that others watch for some
- *   time. A paused owner then seems dead, so it checks before it relies on a write
- *   (`lock-lease.ts`). On macOS and Windows it also holds a lock of the system
- *   (`exclusive-file.ts`), which decides without any wait wherever it can be seen.
+ * - If flock applies to all processes that can see the file, the owner holds a flock on the sign.
+ *   That lock ends when the owner dies, but not when it is merely paused.
+ * - Otherwise the sign holds a counter that the owner raises at every *beat*, and that others watch
+ *   for a while. A paused owner then seems dead, so it checks its lease before it relies on a write
+ *   (`lock-lease.ts`). On macOS and Windows the owner also holds an operating-system lock
+ *   (`exclusive-file.ts`); processes that can see that lock need not wait for the counter.
  *
- * A process creates its sign before it tries to acquire the lock. The sign's text says whether it
- * already owns the lock. So the owner is found even if its lock file was deleted.
+ * A process creates its sign before it tries to acquire the lock. The sign's text says whether the
+ * process already owns the lock, so the owner is found even if its lock file was deleted.
  */
 
 import { spawn } from 'node:child_process'
@@ -43,7 +43,6 @@ const fs = {
 }
 
 export interface BeatTimes {
-  /** The time between two beats. */
   readonly beatMs: number
   /** The owner counts as dead when its counter has not changed for this long. */
   readonly silenceMs: number
@@ -53,9 +52,8 @@ export interface BeatTimes {
 export const BEAT_TIMES: BeatTimes = Object.freeze({ beatMs: 1_000, silenceMs: 10_000 })
 
 /**
- * The text of signs with a system lock. Earlier releases know only `LOCKED_OWNER`, and write it
- * even before they own the lock. Both have the same length, so that one overwrites the other
- * completely.
+ * The texts of a sign that is held by flock. Earlier releases know only `LOCKED_OWNER`, and write
+ * it even before they own the lock. Both have the same length, so one overwrites the other.
  */
 const LOCKED_OWNER = 'flock\n'
 const LOCKED_ASKER = 'asker\n'
@@ -85,8 +83,8 @@ export async function removeSign(directory: string, id: string): Promise<void> {
 }
 
 /**
- * Whether a file is the system's lock of a process that was killed while it had no sign. A new file
- * may also look so, until its process has locked it.
+ * Whether `path` is an exclusive file (`exclusive-file.ts`) whose process was killed while it had
+ * no sign. A brand-new file looks the same until its process has locked it.
  */
 export async function isStrayLock(path: string): Promise<boolean> {
   const sign = signOfExclusive(path)
@@ -104,7 +102,7 @@ export async function isAbandoned(directory: string, id: string): Promise<boolea
   return isHeld === undefined ? hasEnded(text) : !isHeld
 }
 
-/** Whether a sign says that its process owns the lock, and not only tries to acquire it. */
+/** Whether a sign says that its process owns the lock, rather than still trying to acquire it. */
 export async function claimsToOwn(directory: string, id: string): Promise<boolean> {
   const text = await readIfExists(signPath(directory, id))
   // The file is empty until its process has locked it.
@@ -138,7 +136,7 @@ export class LockHeartbeat {
   ): Promise<LockHeartbeat> {
     const lease = new LockLease(new NodeClock(), silenceMs)
     const sign = new LockHeartbeat(signPath(directory, id), claim, lease)
-    // The system's lock comes first, because other processes check it once they have read the sign.
+    // Take the operating-system lock first, because others check it once they have read the sign.
     sign.unlock = await holdExclusively(sign.path)
     try {
       await sign.make()
@@ -159,7 +157,7 @@ export class LockHeartbeat {
     return sign
   }
 
-  /** Whether other processes may take this one for dead while it is paused. */
+  /** Whether other processes may mistake this process for dead while it is paused. */
   get needsLease(): boolean {
     return !this.isLocked
   }
@@ -180,7 +178,6 @@ export class LockHeartbeat {
     await fs.write(this.descriptor, this.text, 0)
   }
 
-  /** Whether the file was deleted. */
   async isGone(): Promise<boolean> {
     try {
       await fs.stat(this.path)
@@ -188,8 +185,7 @@ export class LockHeartbeat {
       if (systemCode(error) === 'ENOENT') return true
       throw error
     }
-    // Another file may have the same name. Not all file systems count links, but those with locks
-    // do.
+    // The path may now name another file, so check our own. File systems with flock count links.
     return this.isLocked && (await fs.fstat(this.descriptor)).nlink === 0
   }
 
@@ -201,7 +197,6 @@ export class LockHeartbeat {
     await fs.close(former)
   }
 
-  /** Removes the sign. */
   async end(): Promise<void> {
     clearInterval(this.timer)
     await this.raising
@@ -262,11 +257,11 @@ export class LockHeartbeat {
 }
 
 /**
- * Whether the process of a sign is alive; undefined if there is no sign with this id. It takes
- * `silenceMs` to find out that a counter has stopped, unless the system's lock tells, or its
- * process can be looked up here and has ended.
- * @param stopped The counters that the caller has seen stop, by id. This call adds to them. One
- *   that still has the same text is not watched again.
+ * Whether the process of a sign is alive; undefined if there is no sign with this id. Finding that
+ * a counter has stopped takes `silenceMs`. There is no wait if an operating-system lock answers the
+ * question, or if the pid shows that the process has ended.
+ * @param stopped The last text of each counter that was seen to stop, by id. This call adds to it.
+ * A counter whose text is still the same is not watched again.
  */
 export async function showsLife(
   directory: string,
@@ -315,9 +310,9 @@ async function supportsFlock(directory: string): Promise<boolean> {
 }
 
 /**
- * Locks a file. Node.js has no flock, but most systems have a command for it. The command locks the
- * open file that it shares with us, so the lock stays after it has ended, until we close the file
- * or die.
+ * Takes a flock on a file. Node.js has no flock call, so this runs the `flock` command. The command
+ * locks the open file that it shares with us, so the lock outlives the command, until we close the
+ * file or die.
  * @returns false when another process has locked the file, undefined when this cannot be found out.
  * @see flock(1): exit code 1 means that the file is locked
  */
@@ -335,7 +330,7 @@ async function isLocked(path: string): Promise<boolean> {
   try {
     descriptor = await fs.open(path, 'r+')
   } catch (error) {
-    // The owner has removed it since it was read.
+    // The owner has removed its sign since we read it.
     if (systemCode(error) === 'ENOENT') return false
     throw error
   }

@@ -28,7 +28,7 @@ export class LockLease {
   private last: BeatStart
   private readonly lengthMs: number
 
-  /** Begins with the first beat, which is the creation of the sign. */
+  /** Creating the counter's file counts as the first beat. */
   constructor(
     private readonly clock: Clock,
     silenceMs: number,
@@ -48,7 +48,7 @@ export class LockLease {
     return { monotonicMs: this.clock.monotonicMs(), wallMs: this.clock.wallMs() }
   }
 
-  /** Call it when a beat is in the file. A beat that comes too late proves nothing. */
+  /** Call it once a beat is written. A beat that ends after the lease lapsed does not renew it. */
   endBeat(start: BeatStart): void {
     if (!this.hasLapsed) this.last = start
   }

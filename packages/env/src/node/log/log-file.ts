@@ -19,9 +19,9 @@ export interface LogBounds {
 export const LOG_BOUNDS: LogBounds = Object.freeze({ bytesMax: 8 * 1024 * 1024, partsMax: 3 })
 
 /**
- * A log file of limited size, written synchronously. A file that is too long is copied and then
- * emptied, not renamed: when the process crashes, Node.js writes the reason through a descriptor of
- * its own, and it should be found at the end of the same file.
+ * A log file of limited size, written synchronously. Rotation copies the file and then empties it,
+ * instead of renaming it. When the process crashes, Node.js writes the reason through its own
+ * descriptor, and that text should end up in the current file.
  *
  * A line that cannot be written, for example because the disk is full, is lost without an error.
  */
@@ -81,7 +81,7 @@ export class LogFile {
       this.rotate()
       this.rotateAtBytes = this.bounds.bytesMax
     } catch {
-      // The disk may be full. Do not try this with every line, since it takes some milliseconds.
+      // The disk may be full. An attempt takes milliseconds, so do not retry with every line.
       this.rotateAtBytes = size + this.bounds.bytesMax
     }
   }

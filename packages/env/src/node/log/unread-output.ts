@@ -7,10 +7,7 @@ export const STANDARD_ERROR = 2
 const QUEUED_BYTES_MAX = 256 * 1024
 /** How often to try again to write the kept lines. */
 const RETRY_MS = 100
-/**
- * How long a write blocks for a reader that has kept up so far. The reader may only be waiting for
- * the processor.
- */
+/** How long a write may block while nothing is queued. The reader may only lack CPU time. */
 const PATIENCE_MS = 5
 /** How long the process waits at its end for the kept lines to be read. */
 const EXIT_WAIT_MS = 200
@@ -84,7 +81,7 @@ export class UnreadOutput {
       try {
         bytes = bytes.subarray(writeSync(this.file, bytes))
       } catch (error) {
-        // The reader has closed it, so the lines are discarded.
+        // The reader has closed its end, so the lines are discarded.
         if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return bytes.subarray(bytes.length)
         if (waitedMs >= patienceMs) return bytes
         waitedMs += 1

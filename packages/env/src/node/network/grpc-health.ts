@@ -2,14 +2,14 @@ import { connect, type IncomingHttpHeaders } from 'node:http2'
 import type { GrpcProbe, ProbeResult } from '../../ports/probes'
 
 /**
- * The client of gRPC's health protocol. Its one call has a message of one field each way, which is
- * less code than loading a library for gRPC and one for Protocol Buffers.
+ * A client for gRPC's health protocol. Its only call has one field in each direction, so encoding
+ * it by hand is simpler than loading libraries for gRPC and Protocol Buffers.
  */
 
 const STATUSES = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN']
-/** A message follows a flag for compression, and its length in four bytes. */
+/** Each message is preceded by a compression flag and a 4-byte length. */
 const PREFIX_BYTES = 5
-/** The tags of field 1 as text, and as a number. */
+/** The Protocol Buffers tags of field 1 as a string (request) and as a varint (response). */
 const SERVICE_TAG = 0x0a
 const STATUS_TAG = 0x08
 

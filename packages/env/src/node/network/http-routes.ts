@@ -17,9 +17,9 @@ interface TunnelOptions extends RequestOptions {
 }
 
 /**
- * Opens requests on pooled connections: directly, or through a proxy. A proxy gets plain requests
- * with their whole address, and is asked for a tunnel for those with TLS. Node's own modules are
- * loaded by the first request.
+ * Opens requests on pooled connections, directly or through a proxy. A plain request goes to the
+ * proxy with its absolute URL; an HTTPS request goes through a CONNECT tunnel. Node's HTTP modules
+ * are loaded by the first request.
  */
 export class HttpRoutes {
   private readonly agents = new Map<string, Agent>()
@@ -67,7 +67,7 @@ function askProxy(proxy: URL, host: string, options: RequestOptions): ClientRequ
     ...options.headers,
     ...(proxy.username !== '' && { 'Proxy-Authorization': `Basic ${login}` }),
   }
-  // Node would check the proxy's certificate against the header Host.
+  // Without `servername`, Node would check the proxy's certificate against the Host header.
   const name = proxy.hostname.replace(/^\[|\]$/g, '')
   const whole = { ...options, headers, servername: isIP(name) === 0 ? name : '' }
   return moduleOf(proxy).request(proxy.origin, whole)

@@ -5,8 +5,8 @@ import type { Address } from '../../ports/network'
 export type Lookup = typeof lookup
 
 /**
- * Errors for addresses that this machine does not have. A name may have some: IPv6 addresses where
- * IPv6 is off, or those of another machine.
+ * Errors for addresses that this machine does not have. A host name may resolve to such addresses:
+ * IPv6 addresses where IPv6 is off, or the addresses of another machine.
  */
 const NOT_HERE: readonly string[] = Object.freeze(['EADDRNOTAVAIL', 'EAFNOSUPPORT'])
 /** With port 0, the port that is free on the first address may be taken on the second. */

@@ -8,7 +8,6 @@ const PART_BYTES = 64 * 1024
 /** A server may ignore `Expect`, so the body follows after this time. curl waits as long. */
 const CONTINUE_MS = 1_000
 
-/** Sends requests with Node's own modules. */
 export function nodeHttpClient(): HttpClient {
   const routes = new HttpRoutes()
   return {
@@ -84,7 +83,7 @@ function send(
   onProgress: () => void,
 ): void {
   if (body === undefined) return void outgoing.end()
-  // Node would send the body of a DELETE without a length, and so as the next request.
+  // Otherwise Node sends a DELETE's body without a length, and it is read as the next request.
   outgoing.setHeader('content-length', body.length)
   const writeFrom = (start: number): void => {
     const end = start + PART_BYTES

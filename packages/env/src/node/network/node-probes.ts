@@ -17,7 +17,7 @@ import { HAS_PROCESS_GROUPS, killWindowsTree } from '../process/process-tree'
 /** How much of a check's output is kept. Consul keeps the same. */
 const OUTPUT_BYTES_MAX = 4_096
 
-/** A command's output may arrive after its exit. */
+/** How long to wait for output that arrives after a command has exited. */
 const LAST_OUTPUT_MS = 100
 
 export function nodeProbes(): Probes {
@@ -58,7 +58,7 @@ export function nodeDatagrams(): Datagrams {
         socket.once('error', fail)
         socket.on('message', (datagram, sender) => {
           const reply = sender.port === 0 ? undefined : answer(datagram)
-          // A client whose answer is lost asks again.
+          // Send errors are ignored: a client whose answer is lost asks again.
           const send = (bytes: Buffer) => {
             if (closed === undefined) socket.send(bytes, sender.port, sender.address, () => {})
           }
@@ -146,9 +146,9 @@ async function run(
 }
 
 /**
- * Starts a process that passes output on until its reader is gone, and then discards it until the
- * last writer has ended. Without it, SIGPIPE would end a server that prints a line after this
- * process has ended. A file in its place would grow without a bound.
+ * Starts a process that relays a command's output to us, and discards it once we stop reading.
+ * Without the relay, a server that the command leaves running would die of SIGPIPE when it prints
+ * after this process has ended. Redirecting the output to a file would grow without a bound.
  */
 async function startRelay(): Promise<{ readonly stdin: Writable; readonly stdout: Readable }> {
   const { spawn } = require('node:child_process') as typeof import('node:child_process')
@@ -166,7 +166,7 @@ async function startRelay(): Promise<{ readonly stdin: Writable; readonly stdout
 class Output {
   private bytes = Buffer.alloc(0)
 
-  /** @returns whether more would be kept. */
+  /** @returns whether there is space for more output. */
   add(chunk: Buffer): boolean {
     const kept = chunk.subarray(0, OUTPUT_BYTES_MAX - this.bytes.length)
     if (kept.length > 0) this.bytes = Buffer.concat([this.bytes, kept])

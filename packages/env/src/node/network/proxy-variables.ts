@@ -5,12 +5,12 @@ type Variables = Readonly<Record<string, string | undefined>>
 const LOOPBACK = /^((.+\.)?localhost|127\.\d+\.\d+\.\d+|::1)$/
 
 /**
- * Chooses the proxy for a request by `https_proxy`, `http_proxy` and `no_proxy`, in either case.
- * Loopback has no proxy. Pure.
+ * Chooses the proxy for a request by `https_proxy`, `http_proxy` and `no_proxy`, in lower or upper
+ * case. Loopback addresses never use a proxy. Pure.
  *
  * @returns the proxy's address; undefined for a direct connection.
- * @throws RangeError if the variable does not name an HTTP proxy. It does not repeat the value,
- *   which may contain a password.
+ * @throws RangeError if the variable does not name an HTTP proxy. The message leaves out the value,
+ * which may contain a password.
  */
 export function proxyFor(url: URL, variables: Variables): string | undefined {
   const name = `${url.protocol.slice(0, -1)}_proxy`

@@ -6,7 +6,7 @@ import type { Connection } from '../../ports/network'
 
 /** How long `end` waits for the peer to close, once everything has been sent. */
 const lingerMs = 5_000
-/** How long `end` waits for a peer that reads nothing of what is still to be sent. */
+/** How long `end` waits for a peer that has stopped reading while output is still queued. */
 const unreadMs = 60_000
 
 /** Fields of a socket's handle that `node:net` does not expose. */
@@ -44,14 +44,14 @@ export function remoteOf(socket: Socket): string {
   return formatAddress({ host, port: socket.remotePort ?? 0 })
 }
 
-/** A socket that takes both families shows an IPv4 address as ::ffff:a.b.c.d. */
+/** A dual-stack socket reports an IPv4 address as ::ffff:a.b.c.d. */
 function unmapped(address: string): string {
   return address.startsWith('::ffff:') ? address.slice(7) : address
 }
 
 /**
- * Adds a message to the error for a name with several addresses. Node.js lists the failure for each
- * address, but leaves the message empty.
+ * Fills in the message of a connect error for a host name with several addresses. Node.js lists the
+ * failure for each address, but leaves the message empty.
  */
 export function withMessage(error: Error): Error {
   const { errors } = error as Partial<AggregateError>

@@ -9,8 +9,8 @@ import { noteSocketRead } from '../v8/compile-when-busy'
 import { Linger, localOf, remoteOf, sentBytesOf, withMessage } from './socket-state'
 
 /**
- * All connections read into this buffer, and their owners use the bytes before the next read. So
- * nothing is allocated for received data.
+ * All connections read into this one buffer, so received data needs no allocation. A connection's
+ * owner must use or copy the bytes before the next read.
  */
 export const received = Buffer.allocUnsafeSlow(64 * 1024)
 
@@ -24,10 +24,10 @@ export class TcpConnection implements Connection {
   private linger: Linger | undefined
 
   /**
-   * Node.js can read into a given buffer only for dialled sockets, not for accepted ones, although
-   * their handles are the same. So this creates another socket for the handle, as `node:net` does
-   * for dialled ones. If a future handle looks different, the socket is used as it is, and reading
-   * costs a seventh more.
+   * Wraps an accepted socket. Node.js can read into a given buffer only for dialled sockets,
+   * although accepted ones have the same kind of handle. So this creates a new socket for the
+   * handle, as `node:net` does when it dials. If a future Node.js has a different handle, the
+   * socket is used as it is, and reading costs a seventh more.
    */
   static accepted(socket: Socket): TcpConnection {
     const remote = remoteOf(socket)
@@ -88,8 +88,7 @@ export class TcpConnection implements Connection {
 
   private deliver(chunk: Buffer): void {
     noteSocketRead(chunk.length)
-    // If the connection is paused and ending, data is still read in order to see the peer's end,
-    // but not delivered.
+    // A paused connection that is ending still reads, to see the peer's end, but delivers nothing.
     if (!this.paused) this.handlers?.onData(chunk)
   }
 
@@ -101,7 +100,7 @@ export class TcpConnection implements Connection {
       hello = Buffer.concat([hello, chunk])
       if (isPartOfRecord(hello)) return
       this.handlers = undefined
-      // TLS reads the first bytes from the socket's own buffer. Without them the handshake hangs.
+      // Put the bytes back into the socket's buffer, where TLS reads them, or the handshake hangs.
       socket.pause()
       socket.unshift(hello)
       secure.answer(context as NodeTlsContext, protocolsIn(hello))

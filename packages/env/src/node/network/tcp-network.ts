@@ -18,15 +18,11 @@ import { TlsConnection } from '../tls/tls-connection'
 import { type Lookup, listenEverywhere, portOf } from './listen-everywhere'
 import { received, TcpConnection } from './tcp-connection'
 
-/**
- * After this much silence the system starts to check whether the peer of an idle connection is
- * alive.
- */
+/** After this much silence, TCP keep-alive starts to probe an idle connection. */
 const keepAliveDelayMs = 10_000
 /**
- * How long to try each address of a name before the next one; the last has no such limit. The 250
- * ms that Node.js allows by default are too short for a slow link: only the last address could ever
- * be reached.
+ * How long to try each address of a host name before the next; the last has no limit. Node's
+ * default of 250 ms is too short for a slow link, where only the last address would be reached.
  */
 const attemptTimeoutMs = 2_000
 

@@ -12,12 +12,12 @@ import type { MemoryLimit } from '../../ports/usage'
 export type ReadText = (path: string) => string | undefined
 
 const ROOT = '/sys/fs/cgroup'
-/** Above `memory.high` a process is not killed, but slowed until it is of no use. */
+/** `memory.high` counts as a limit too: above it a process is throttled until it is useless. */
 const MEMORY_FILES: readonly string[] = ['memory.max', 'memory.high', 'memory.limit_in_bytes']
 
 /**
- * The lowest limit on this process's memory. A limit of a group further up counts as the size of
- * the machine, because other programs share it: for example all pods of a Kubernetes node.
+ * Returns the lowest limit on this process's memory. A parent group's limit is reported as the
+ * machine's size, because other programs share it: for example all pods of a Kubernetes node.
  */
 export function findMemoryLimit(
   read: ReadText = readText,
@@ -45,8 +45,8 @@ export function findThreadsLeft(read: ReadText = readText): number {
 }
 
 /**
- * The directories of the process's group and of those above it, its own first. Some may be missing:
- * a container often has its own group at the root, whatever path the kernel reports.
+ * Returns the directories of the process's cgroup and its ancestors, innermost first. Some may not
+ * exist: a container often has its own group at the root, whatever path the kernel reports.
  */
 function groupsOf(controller: string, read: ReadText): string[] {
   const lines = (read('/proc/self/cgroup') ?? '').split('\n')

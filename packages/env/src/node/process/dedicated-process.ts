@@ -1,11 +1,10 @@
 import { enlargeThreadPool } from '../threads/thread-pool'
 
-/** Facts about this whole process. */
 export const thisProcess: { isDedicated: boolean } = { isDedicated: false }
 
 /**
- * Declares that this process runs one node and nothing else, so that the node may take all of its
- * memory, and gets threads for a slow disk. Call it before anything asynchronous.
+ * Declares that this process runs one node and nothing else. The node may then use all memory, and
+ * libuv's pool is enlarged to cope with a slow disk. Call it before anything asynchronous.
  */
 export function dedicateProcess(): void {
   thisProcess.isDedicated = true

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { IS_WINDOWS } from '../platform'
 
-/** How many files to reserve for tables, logs and threads, but never more than half of all. */
+/** File descriptors kept for tables, logs and threads, but never more than half of the limit. */
 const OWN_FILES_MAX = 1_024
 
 /**
@@ -23,7 +23,7 @@ function readOpenFilesMax(): number | undefined {
   }
 }
 
-/** `process.report` has the limit too, but blocks while it asks DNS for the name of each socket. */
+/** Asks a shell for the limit. `process.report` has it too, but blocks on DNS for each socket. */
 function askShell(): number | undefined {
   const { execFileSync } = require('node:child_process') as typeof import('node:child_process')
   try {

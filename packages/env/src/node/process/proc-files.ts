@@ -1,9 +1,9 @@
-/** Facts about processes. Those from /proc are undefined on other systems than Linux. */
+/** Facts about processes. Those that come from /proc are undefined except on Linux. */
 import { readFileSync } from 'node:fs'
 import { systemCode } from '../../system-error'
 
 export interface ProcessFacts {
-  /** Whether the process has ended, and only waits for its parent to notice that. */
+  /** Whether the process is a zombie: it has ended, but its parent has not reaped it. */
   readonly hasEnded: boolean
   readonly group: number
   readonly startTicks: string

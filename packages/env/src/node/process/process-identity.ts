@@ -1,10 +1,10 @@
 /**
- * Recognizes and stops a process that an earlier command has started. Its pid is not enough, since
- * another program may have that by now. So an identity also has:
+ * Recognizes and stops a process that an earlier command has started. The pid is not enough, since
+ * another program may have reused it. So an identity also has:
  *
  * - on Linux, the boot id and the start time from /proc;
  * - on macOS and other Unix systems, the start time that `ps` prints;
- * - on Windows, the name of the process's stop pipe.
+ * - on Windows, the name of the process's stop pipe (`stop-pipe.ts`).
  */
 import type { ChildProcess, SpawnOptions } from 'node:child_process'
 import { systemCode } from '../../system-error'
@@ -21,7 +21,7 @@ import {
 
 export interface ProcessIdentity {
   readonly pid: number
-  /** Null if unknown. Then the pid alone must do, except on Windows. */
+  /** The start time or pipe name. If null, the pid alone decides, except on Windows. */
   readonly startedAs: string | null
 }
 
@@ -30,7 +30,7 @@ export interface IdentifiedChild {
   readonly identity: ProcessIdentity
 }
 
-/** Begins a start time from `ps`. Releases up to 0.4.0 stored the user's local time without it. */
+/** Prefixes a start time from `ps`. Releases up to 0.4.0 stored local time, unprefixed. */
 const IN_UTC = 'UTC '
 
 /**
@@ -48,7 +48,7 @@ export async function startIdentified(
   const child = spawn(program, args, { ...options, env, windowsHide: true })
   await new Promise((resolve, reject) => {
     child.once('spawn', resolve)
-    // The listener stays, as the channel to a child that has just ended reports an error, too.
+    // The listener stays, because the IPC channel to a child that has ended reports errors too.
     child.on('error', reject)
   })
   if (pipe === undefined) return { child, identity: identityOf(child.pid!) }
@@ -56,12 +56,12 @@ export async function startIdentified(
   return { child, identity: { pid: child.pid!, startedAs: pipe } }
 }
 
-/** Identifies any process. On Windows that is impossible, and the process counts as ended. */
+/** Identifies a process by its pid. On Windows that is impossible, so it counts as ended. */
 export function identityOf(pid: number): ProcessIdentity {
   return { pid, startedAs: (IS_WINDOWS ? undefined : startedAs(pid)) ?? null }
 }
 
-/** Whether this process still runs, and not another one with its pid. */
+/** Whether the identified process still runs. Another process with its pid does not count. */
 export function isRunning(identity: ProcessIdentity): boolean {
   return isSameProcess(identity) !== false
 }
@@ -102,7 +102,7 @@ function signal(identity: ProcessIdentity, name: NodeJS.Signals): boolean {
   }
 }
 
-/** @returns `ENDED` if the process has ended but its parent has not noticed; undefined if unknown. */
+/** Returns a process's start time; `ENDED` for a zombie; undefined if unknown. */
 function startedAs(pid: number, isLocal = false): string | undefined {
   return process.platform === 'linux' ? startOf(pid) : startFromPs(pid, isLocal)
 }

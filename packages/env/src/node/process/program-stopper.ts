@@ -16,9 +16,10 @@ const POLL_MS = 100
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
- * Stops a program and the processes that it has started: first with a signal that they can handle,
- * then with SIGKILL. These are the processes of its group. If it shares this process's group, they
- * are those of the group that have inherited its descriptor 3; only Linux can list them.
+ * Stops a program and its descendants: first with a signal that they can handle, then with SIGKILL.
+ * If the program has its own process group, the whole group is signalled. If it shares our group,
+ * its descendants are the group's processes that have inherited its descriptor 3; only Linux can
+ * list those.
  *
  * Windows has no signal that a program can handle, so there the first signal kills.
  */
@@ -41,7 +42,7 @@ export class ProgramStopper {
     if (signal !== undefined) this.send(signal)
     const { killAfterMs, onKill } = this.options
     if (this.timer !== undefined || killAfterMs > TIMER_MS_MAX) return
-    // A second signal ends this process, and the program must not go on without its lock.
+    // If we exit early, as on a second signal, the program must not run on without our lock.
     process.once('exit', this.kill)
     this.timer = setTimeout(() => {
       this.kill()
@@ -50,8 +51,8 @@ export class ProgramStopper {
   }
 
   /**
-   * Call this when the program has exited. While a kill is due, it waits for the rest of the group.
-   * Otherwise a daemon that ignores the signal would keep this process forever.
+   * Call it when the program has exited. It waits for the rest of the group only if a SIGKILL is
+   * scheduled. Otherwise a daemon that ignores the signal would keep us waiting forever.
    */
   async finish(): Promise<void> {
     while (this.timer && !this.wasKilled && this.isGroupAlive()) await sleep(POLL_MS)
@@ -78,7 +79,7 @@ export class ProgramStopper {
   private isGroupAlive(): boolean {
     const { pid } = this.child
     if (!this.hasOwnGroup || pid === undefined || !trySignal(-pid, 0)) return false
-    // In a container, no process may collect the orphans that have ended.
+    // Zombies do not count, because in a container they may never be reaped.
     return groupOf('self') === undefined || membersOf(pid).length > 0
   }
 }
@@ -103,7 +104,7 @@ function groupOf(pid: number | 'self'): number | undefined {
   return facts?.hasEnded === false ? facts.group : undefined
 }
 
-/** @returns the name of a process's descriptor 3, the same in all that have inherited it. */
+/** Names a process's descriptor 3. All processes that have inherited it give the same name. */
 function pipeOf(pid: number | undefined): string | undefined {
   try {
     const name = readlinkSync(`/proc/${pid}/fd/3`)

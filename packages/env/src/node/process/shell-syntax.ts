@@ -1,13 +1,13 @@
 import { IS_WINDOWS } from '../platform'
 
-/** Writes the commands that messages suggest. A `value` comes from `variable` or `fileText`. */
+/** Formats shell commands that our messages suggest. A `value` is a `variable` or `fileText`. */
 export interface ShellSyntax {
-  /** Names the shell after a heading such as 'for HTTP'. Empty if there is no doubt about it. */
+  /** Text that names the shell, to append to a heading such as 'for HTTP'. Empty for POSIX. */
   readonly note: string
   /** Quotes a path or a name, if it needs quotes. */
   word(text: string): string
   variable(name: string): string
-  /** The text of a file, without its last line end. */
+  /** Returns an expression for a file's text, without its last line end. */
   fileText(path: string): string
   withVariable(name: string, value: string, command: string): string
   /** Calls curl with a bearer token, which does not appear in the arguments of a process. */
@@ -25,21 +25,21 @@ export const POSIX_SHELL: ShellSyntax = {
     `curl -sS --cacert ${POSIX_SHELL.word(caPath)} -H @- ${url}`,
 }
 
-/** Words suit both cmd.exe and PowerShell. All else is for PowerShell. */
+/** `word` suits both cmd.exe and PowerShell. The other methods are only for PowerShell. */
 export const WINDOWS_SHELL: ShellSyntax = {
   note: ', in PowerShell',
   word(text) {
     if (/^[\w./\\:+=-]+$/.test(text)) return text
     // PowerShell would expand these between double quotes. cmd.exe knows no single quotes.
     if (/[$`]/.test(text)) return `'${text.replaceAll("'", "''")}'`
-    // A program takes a backslash before a quote for an escape.
+    // Double trailing backslashes, or the program would read them as escaping the quote.
     return `"${text.replace(/\\+$/, '$&$&').replaceAll('"', '""')}"`
   },
   variable: (name) => `$env:${name}`,
   fileText: (path) => `(Get-Content -Raw -LiteralPath ${WINDOWS_SHELL.word(path)}).Trim()`,
   withVariable: (name, value, command) => `$env:${name} = ${value}; ${command}`,
-  // `curl` alone is another command in PowerShell 5. Windows' curl asks for a list of revoked
-  // certificates, which a cluster's own CA does not publish.
+  // In PowerShell 5, `curl` without `.exe` is another command. `--ssl-no-revoke` is needed because
+  // Windows' curl asks for a revocation list, which a cluster's own CA does not publish.
   curlWithToken: (value, caPath, url) =>
     `'Authorization: Bearer ' + ${value} | ` +
     `curl.exe -sS --ssl-no-revoke --cacert ${WINDOWS_SHELL.word(caPath)} -H '@-' ${url}`,
@@ -47,7 +47,6 @@ export const WINDOWS_SHELL: ShellSyntax = {
 
 export const SYSTEM_SHELL: ShellSyntax = IS_WINDOWS ? WINDOWS_SHELL : POSIX_SHELL
 
-/** Quotes a word for the system's shell. */
 export function shellWord(text: string): string {
   return SYSTEM_SHELL.word(text)
 }

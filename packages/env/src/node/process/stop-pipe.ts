@@ -1,6 +1,6 @@
 /**
- * A named pipe that stands for one process on Windows. Node.js cannot read a process's start time
- * there, pids are reused within seconds, and every signal kills. So the process listens on a pipe
+ * A named pipe that identifies one process on Windows. There, Node.js cannot read a process's start
+ * time, pids are reused within seconds, and every signal kills. So the process listens on a pipe
  * with a random name, which the system removes when the process ends:
  *
  * - The process runs as long as its pipe exists.
@@ -15,7 +15,7 @@ import { createServer, type Server } from 'node:net'
 import { systemCode } from '../../system-error'
 import { emitWarning } from './process-warning'
 
-/** Gives a child the name of its pipe. */
+/** The environment variable that tells a child the name of its pipe. */
 export const STOP_PIPE_VARIABLE = '_CASSIO_STOP_PIPE'
 const PREFIX = '\\\\.\\pipe\\cassio-'
 const PARENT_SUFFIX = '-parent'
@@ -34,7 +34,7 @@ export function standInFor(child: ChildProcess, pipe: string): void {
   child.once('exit', () => server.close())
 }
 
-/** Calls `stop` at `askToStop`, where that sends no SIGTERM. Does nothing on other systems. */
+/** On Windows, calls `stop` when another process calls `askToStop`. Does nothing elsewhere. */
 export function onStopRequest(stop: () => void): void {
   const pipe = process.env[STOP_PIPE_VARIABLE]
   if (isStopPipe(pipe)) listen(pipe, stop)

@@ -7,9 +7,7 @@ import type { SharedLock } from '../file-lock/lock-guards'
 export interface ThreadData {
   readonly module: string
   readonly name: string
-  /**
-   * One shared word: all jobs up to this id are cancelled. A busy job can read it without yielding.
-   */
+  /** Shared memory: jobs up to this id are cancelled. A busy job can read it without yielding. */
   readonly cancelledId: Int32Array
 }
 

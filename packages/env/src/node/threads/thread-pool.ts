@@ -5,19 +5,18 @@ import { IS_WINDOWS } from '../platform'
 import { findThreadsLeft, type ReadText, readText } from '../process/control-groups'
 
 /**
- * libuv's pool of threads, on which Node.js runs calls of files, lookups of names and hashes of
- * passwords. It belongs to the whole process. All its threads start at its first use, and their
- * number is fixed from then on.
+ * libuv's thread pool, on which Node.js runs file calls, DNS lookups and password hashes. The whole
+ * process shares it. All its threads start at its first use, and their number is then fixed.
  */
 
 const USUAL_THREADS = 4
 const THREADS_MAX = 1_024
-/** With 48 of these for reads, a disk that takes 50 ms serves 960 a second. */
+/** A node's pool size. With 48 threads for reads, a 50 ms disk serves 960 reads a second. */
 const NODE_THREADS = 64
-/** libuv aborts if it cannot start a thread, so the pool takes only this share of those allowed. */
+/** libuv aborts if it cannot start a thread, so the pool takes this share of the thread limit. */
 const ALLOWED_SHARE = 1 / 4
 
-/** Gives the pool the size for a node, unless the user has set one. Call it before any use. */
+/** Sets the pool's size for a node, unless the user has set it. Call it before the first use. */
 export function enlargeThreadPool(): void {
   // On Windows, libuv does not see changes of the environment.
   if (IS_WINDOWS) return
@@ -27,7 +26,7 @@ export function enlargeThreadPool(): void {
 /** How many threads a node's pool can have within the limits of this process. */
 export function nodeThreads(read: ReadText, hasWideAddresses: boolean): number {
   const limits = read('/proc/self/limits') ?? ''
-  // Each thread reserves 8 MiB of addresses for its stack.
+  // Each thread's stack reserves 8 MiB of address space, so keep few if that space is limited.
   if (!hasWideAddresses || /^Max (address space|data size)\s+\d/m.test(limits)) return USUAL_THREADS
   // This limit counts the threads of all the user's processes.
   const ofUser = Number(/^Max processes\s+(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY)
@@ -35,18 +34,18 @@ export function nodeThreads(read: ReadText, hasWideAddresses: boolean): number {
   return Math.max(USUAL_THREADS, Math.min(NODE_THREADS, allowed))
 }
 
-/** The size of the pool, which must have started. */
+/** Returns the pool's actual size. `given` is UV_THREADPOOL_SIZE. The pool must have started. */
 export function poolSize(given: string | undefined, read: ReadText): number {
   if (given === undefined) return USUAL_THREADS
   const size = Math.min(THREADS_MAX, Math.max(1, Number.parseInt(given, 10) || 1))
-  // The variable has no effect if a program sets it after the pool's first use.
+  // The variable is ignored if it was set after the pool's first use, so count the threads.
   const threads = /^Threads:\s+(\d+)/m.exec(read('/proc/self/status') ?? '')?.[1]
   return Number(threads) <= size ? Math.min(size, USUAL_THREADS) : size
 }
 
 const share = new ThreadShare(() => poolSize(process.env.UV_THREADPOOL_SIZE, readText))
 
-/** The pace of all reads of this process. */
+/** Tracks how fast the disk answers this process's reads. */
 export const diskPace: DiskPace = new DiskPace(() => process.resourceUsage().fsRead)
 
 /** Runs a read of this many bytes when the pool has a thread to spare. */
@@ -64,14 +63,14 @@ export async function readInPool<Result>(
   } finally {
     const nowMs = performance.now()
     share.leave(cost, startedMs, nowMs)
-    // Copying a large piece takes long on any disk.
+    // Large reads are not sampled, because copying them takes long on any disk.
     if (cost === 1) {
       diskPace.noteThreadRead(nowMs - startedMs, performance.nodeTiming.idleTime - idleBeforeMs)
     }
   }
 }
 
-/** Runs the hash of a password on a thread of the reads' share, before the reads that wait. */
+/** Runs a password hash in the reads' share of the pool, ahead of the waiting reads. */
 export async function hashInPool<Result>(hash: () => Promise<Result>): Promise<Result> {
   await share.enter(1, true)
   const startedMs = performance.now()

@@ -106,7 +106,7 @@ class ThreadRunner implements JobRunner {
       cause = error
       void thread.terminate()
     })
-    // 'exit' follows, after the messages that were sent before.
+    // 'exit' follows this event, once the thread's earlier messages have been delivered.
     thread.on('error', (error) => {
       cause = error
     })

@@ -16,8 +16,8 @@ import type { ThreadData, ThreadMessage, ThreadReply, ThreadRequest } from './th
 if (parentPort === null) throw new Error('worker-thread is only for threads of ThreadWorkers')
 const port = parentPort
 /**
- * With this priority a thread gets about a third of the processor time of one with normal priority.
- * With less, writes would wait for flushes whenever other programs keep the machine busy.
+ * At this nice level a thread gets about a third of a normal thread's processor time. At a lower
+ * priority, writes would wait for flushes whenever other programs keep the machine busy.
  */
 const NICE = 5
 const { module: path, name, cancelledId } = workerData as ThreadData
@@ -82,7 +82,7 @@ function fail(id: number, error: unknown): void {
   try {
     post({ type: 'failed', id, error: describeError(error) })
   } catch (cause) {
-    // A field of the error could not be sent. The new error has no such field.
+    // A field of the error could not be cloned, so report the cloning error instead.
     post({ type: 'failed', id, error: describeError(cause) })
   }
 }

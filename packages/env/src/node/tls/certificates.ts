@@ -6,14 +6,13 @@ import { type Issuer, issuerOf, keyIdOf, newIssuer, type Subject, writeCertifica
 /** Makes a CA, and certificates that it signs. Every certificate gets a new P-256 key. */
 
 export interface CertificateTerms {
-  /** The number of days for which it is valid. */
   readonly days: number
-  /** From when the days count, in milliseconds since 1970. Default: now. */
+  /** The start of the `days` of validity, in milliseconds since 1970. Default: now. */
   readonly nowMs?: number | undefined
 }
 
 const DAY_MS = 24 * 3_600_000
-/** A certificate is valid this long before it was made, for clocks that are a day behind. */
+/** Certificates are backdated by this much, so that clocks that are a day behind accept them. */
 const BACKDATED_MS = DAY_MS + 3_600_000
 
 export function createAuthority(terms: CertificateTerms): CertifiedKey {
@@ -45,7 +44,7 @@ export function createNodeCertificate(
 }
 
 /**
- * Makes a certificate whose common name is `user`. It cannot serve as a node's.
+ * Makes a client certificate whose common name is `user`. A node cannot use it.
  * @throws Error that says what is wrong with the CA or with the name.
  */
 export function createClientCertificate(
@@ -72,7 +71,7 @@ export function nodeSubject(
   return { role: 'node', commonName: 'Cassiopeia node', names }
 }
 
-/** Each CA has a name of its own, because some clients try only the first CA with a given name. */
+/** Each CA gets a unique name, because some clients try only the first CA with a given name. */
 export function authorityName(publicKey: KeyObject): string {
   return `Cassiopeia CA ${keyIdOf(publicKey).toString('hex', 0, 6)}`
 }

@@ -1,8 +1,8 @@
 /**
- * Reads the first message of a TLS client (RFC 8446, 4.1.2) before OpenSSL does. Pure.
+ * Reads the ALPN protocols from a TLS ClientHello (RFC 8446, 4.1.2) before OpenSSL does. Pure.
  *
- * A server of Node.js that offers protocols by ALPN refuses a client that names only others. Redis
- * clients and proxies may do that, so they must get a server that offers none.
+ * A Node.js server that offers ALPN protocols refuses a client that names only other protocols.
+ * Redis clients and proxies may do that, so they must be given a server that offers none.
  */
 
 const RECORD_HEAD_BYTES = 5
@@ -12,7 +12,7 @@ const MAJOR_VERSION = 3
 const FIXED_BYTES = 4 + 2 + 32
 const ALPN = 16
 
-/** Whether these bytes are the beginning of a record whose rest has yet to arrive. */
+/** Whether `bytes` are the start of a TLS record whose rest has yet to arrive. */
 export function isPartOfRecord(bytes: Buffer): boolean {
   if (bytes.length > 1 && bytes[1] !== MAJOR_VERSION) return false
   if (bytes.length < RECORD_HEAD_BYTES) return true
@@ -43,7 +43,7 @@ export function protocolsIn(record: Buffer): string[] {
     for (at += 2; at < namesEnd; ) names.push(field(1).toString('latin1'))
     return names
   } catch {
-    // A length leads beyond the bytes. OpenSSL judges the message.
+    // A length points beyond the record. Leave it to OpenSSL to judge the message.
     return []
   }
 }

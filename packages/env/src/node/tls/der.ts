@@ -12,9 +12,9 @@ export const Tag = Object.freeze({
   longTime: 0x18,
   sequence: 0x30,
   set: 0x31,
-  /** Plus the number of a field that has a simple value. */
+  /** Add a field's number to get its context-specific tag, if the field has a simple value. */
   field: 0x80,
-  /** Plus the number of a field that contains other elements. */
+  /** Likewise, if the field contains other elements. */
   wrapper: 0xa0,
 })
 
@@ -49,7 +49,7 @@ export function time(ms: number): Buffer {
     : element(Tag.longTime, Buffer.from(text))
 }
 
-/** The content of an element that OpenSSL has already checked. */
+/** Returns an element's content, without its tag and length. It does not validate the element. */
 export function contentOf(bytes: Buffer): Buffer {
   const isShort = bytes[1]! < 0x80
   const digits = isShort ? 0 : bytes[1]! & 0x7f
@@ -57,7 +57,7 @@ export function contentOf(bytes: Buffer): Buffer {
   return bytes.subarray(2 + digits, 2 + digits + length)
 }
 
-/** The elements within such an element, each with its tag and length. */
+/** Returns the elements nested in an element, each with its tag and length. */
 export function childrenOf(bytes: Buffer): Buffer[] {
   const children: Buffer[] = []
   for (let rest = contentOf(bytes); rest.length > 0; ) {

@@ -17,7 +17,7 @@ async function readFiles(files: TlsFiles): Promise<TlsMaterial> {
   const cert = files.cert === undefined ? undefined : await readPemFile(files.cert)
   const key = files.key === undefined ? undefined : await readKeyFile(files.key)
   const ca = files.ca === undefined ? undefined : await readPemFile(files.ca)
-  // A context makes this check too, but its errors cannot name the files.
+  // `NodeTlsContext` makes this check too, but its errors cannot name the files.
   if (cert && key) readCertifiedKey(cert, key, { cert: files.cert!, key: files.key! })
   return { cert, key, ca }
 }

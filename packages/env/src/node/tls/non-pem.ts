@@ -7,7 +7,7 @@ const SIGNED_DATA = objectId('1.2.840.113549.1.7.2')
 /** PKCS #12 begins with the version 3, and keys with 0 or 1. */
 const VERSION_3 = Buffer.of(Tag.integer, 1, 3)
 
-/** @param text The same bytes as `pemText` returns them. */
+/** Says what a file holds instead of PEM. @param text The result of `pemText(given)`. */
 export function describeNonPem(given: Uint8Array, text: string): string {
   const bytes = Buffer.from(given)
   const binary = binaryFormatOf(bytes)
@@ -42,9 +42,9 @@ function binaryFormatOf(bytes: Buffer): string | undefined {
   return first[0] === Tag.sequence ? convert('a certificate as DER', 'x509 -inform der') : undefined
 }
 
-/** The bytes from the first element of a sequence on; undefined if they are no sequence. */
+/** Returns a DER sequence's content, from its first element on; undefined if not a sequence. */
 function firstElementOf(bytes: Buffer): Buffer | undefined {
   if (bytes.length < 8 || bytes[0] !== Tag.sequence || bytes[1]! > 0x84) return undefined
-  // Windows and Java may leave the length open.
+  // Windows and Java may use an indefinite length.
   return bytes[1] === 0x80 ? bytes.subarray(2) : contentOf(bytes)
 }

@@ -16,8 +16,8 @@ import { type TrustStore, usesOf } from './trust-store'
 /** Describes the certificate that the other side of a handshake has presented. */
 
 /**
- * Further certificates of a chain are ignored, which limits the signatures that an unknown caller
- * can have checked. Usual chains have up to four.
+ * Certificates beyond this chain length are ignored, which bounds the signature checks that an
+ * unknown caller can cause. Usual chains have up to four.
  */
 export const CHAIN_LENGTH_MAX = 10
 
@@ -48,10 +48,10 @@ class PresentedCertificate implements PeerCertificate {
   readonly fingerprint: string
   readonly commonName: string
   readonly problem: string | undefined
-  /** The path at the handshake. It is found on demand, because that repeats OpenSSL's work. */
+  /** The path to a CA of the handshake's store. Found lazily, as it repeats OpenSSL's work. */
   private found: { readonly path: readonly X509Certificate[] | undefined } | undefined
 
-  /** @param failure OpenSSL's code, unless it has verified the certificate. */
+  /** @param failure OpenSSL's error code; undefined if OpenSSL verified the certificate. */
   constructor(
     private readonly presented: readonly X509Certificate[],
     private readonly use: CertificateUse,
@@ -73,7 +73,7 @@ class PresentedCertificate implements PeerCertificate {
     const { store } = context as Verifier
     const { path } = this
     if (path === undefined || store === this.store) return path?.map(infoOf)
-    // Certificates that were presented, but were not on the path, have never been verified.
+    // Leave out presented certificates that were not on the path: they were never verified.
     const verified = this.presented.filter(({ raw }) => path.some((link) => link.raw.equals(raw)))
     return store.pathOf(verified, this.use)?.map(infoOf)
   }
@@ -88,7 +88,7 @@ class PresentedCertificate implements PeerCertificate {
     return path ? datesProblem(path.map(infoOf), Date.now()) : CERTIFICATE_PROBLEMS.unknownCa
   }
 
-  /** OpenSSL reports only its last finding, and not which link of the chain that concerns. */
+  /** Explains OpenSSL's code, which is only its last finding and names no link of the chain. */
   private explain(code: string): string {
     if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
       const { expired, early } = CERTIFICATE_PROBLEMS
@@ -115,13 +115,13 @@ export function infoOf(certificate: X509Certificate): CertificateInfo {
   }
 }
 
-/** Empty unless there is exactly one. The text in `subject` has escapes, and is not used. */
+/** Empty unless there is exactly one common name. Avoids `subject`, whose text has escapes. */
 function commonNameOf(certificate: X509Certificate): string {
   const name: unknown = certificate.toLegacyObject().subject?.CN
   return typeof name === 'string' ? name : ''
 }
 
-/** The common name never counts as a host: in a client's certificate it is a user. */
+/** The common name never counts as a host name: in a client's certificate it names a user. */
 function hasName(certificate: X509Certificate, name: string): boolean {
   if (name.includes('\0')) return false
   // Node.js writes a comma within a name as an escape, so no name can pose as two.

@@ -2,7 +2,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { IS_WINDOWS } from '../platform'
 import { pemText, readCertificateBlocks, readPrivateKey } from './pem'
 
-/** The largest bundles of CAs have a quarter of this size. */
+/** Four times the size of the largest CA bundles. */
 const FILE_BYTES_MAX = 1024 * 1024
 const READABLE_BY_ALL = 0o004
 const REASONS: Readonly<Record<string, string>> = {
@@ -35,7 +35,7 @@ export async function readKeyFile(path: string): Promise<string> {
 }
 
 async function readSmall(path: string): Promise<{ bytes: Buffer; mode: number }> {
-  // The message must not repeat the path then, because it may be a private key.
+  // The error must not repeat `path` in this case, because it may be a private key.
   if (path.includes('-----BEGIN')) throw new Error('PEM was given instead of the path of a file')
   try {
     const stats = await stat(path)

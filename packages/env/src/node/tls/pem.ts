@@ -18,16 +18,17 @@ const PRIVATE_KEY = /^(RSA |EC |DSA )?PRIVATE KEY$/
 /** Returns the text without byte order marks, indentation and carriage returns. */
 export function pemText(given: Pem): string {
   const text = typeof given === 'string' ? given : Buffer.from(given).toString('latin1')
-  // PEM is ASCII. So dropping zeros and marks decodes UTF-16 in either byte order, also where
-  // files with different encodings were joined.
+  // PEM is ASCII. So dropping zero bytes and byte order marks decodes UTF-16 in either byte order,
+  // even where files with different encodings were joined.
   const lines = text.replace(/[^\n\r -~]/g, '').split(/\r\n?|\n|(?<=-----)(?=-----BEGIN )/)
   return lines.map((line) => line.trim()).join('\n')
 }
 
 /**
- * Reads all certificates in a text, at least one. A plain certificate that has begun must be whole,
- * because the file may be half written. Other flaws beside a good certificate are only warnings.
- * @param what The subject of each message.
+ * Reads all certificates in a text; there must be at least one. A plain certificate that is cut off
+ * is an error, because the file may be half written. Other flaws are only warnings, provided that
+ * there is a good certificate.
+ * @param what How messages refer to the text, such as its path.
  */
 export function readCertificateBlocks(
   given: Pem,
@@ -68,7 +69,7 @@ export function readCertificateBlocks(
   throw new Error(flaw ?? `${what} contains no certificate: ${insteadOf(given)}`)
 }
 
-/** @param what The subject of an error message. */
+/** @param what How error messages refer to the text, such as its path. */
 export function readPrivateKey(given: Pem, what: string): KeyObject {
   const text = pemText(given)
   if (/BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED/.test(text)) {
@@ -88,7 +89,7 @@ export function readPrivateKey(given: Pem, what: string): KeyObject {
 
 /**
  * Reads a key, its certificate, and the certificates of CAs, which may be in any order.
- * @param names The subjects of error messages.
+ * @param names How error messages refer to `cert` and `key`.
  */
 export function readCertifiedKey(
   cert: Pem,

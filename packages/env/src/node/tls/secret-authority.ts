@@ -15,9 +15,9 @@ const SALT = 'cassiopeia 1 certificate authority'
 const COST = Object.freeze({ N: 16_384, r: 8, p: 1 })
 /** The order of P-256. A private key is a number from 1 to below it. */
 const ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n
-/** 16 bytes more than a key has, so that the remainder has no bias (FIPS 186-5, A.2.1). */
+/** 16 bytes more than a key, so that reducing modulo `ORDER` adds no bias (FIPS 186-5, A.2.1). */
 const DERIVED_BYTES = 48
-/** A key is kept this long, so that nodes that start together in one process derive it once. */
+/** A derived key is cached this long, so that nodes starting in one process derive it once. */
 const KEPT_MS = 10_000
 
 const recent = new Map<string, Promise<Issuer>>()

@@ -14,23 +14,23 @@ const PLAIN_ANSWER = /wrong version number|packet length too long/
 /**
  * A connection with TLS on a TCP socket.
  *
- * Node.js never completes an encrypted write before the end of the event-loop turn, although it
- * encrypts the bytes at once and usually passes them to the system, too. If such a write counted as
- * buffered, callers could never reuse their buffers. So this class has its own queue, and gives
- * Node.js one batch at a time. That batch counts as buffered only while the system has not accepted
- * it.
+ * Node.js never reports an encrypted write as complete before the end of the event-loop turn,
+ * although it encrypts the bytes immediately and usually passes them to the system too. If such a
+ * write counted in `bufferedBytes`, callers could never reuse their buffers. So this class has its
+ * own queue, and gives Node.js one batch at a time. That batch counts as buffered only until the
+ * system has accepted it.
  */
 export class TlsConnection implements Connection {
   channel: Channel | undefined
   /** Set when the handshake is done. */
   private secure: TLSSocket | undefined
-  /** The TLS socket as soon as there is one. Destroying it also destroys the TCP socket. */
+  /** The outermost socket: TLS once it exists, else TCP. Destroying it destroys both. */
   private outer: Socket
   private queue: Buffer[] = []
   private queuedBytes = 0
   /** The size of the batch in flight; 0 if there is none. */
   private batchBytes = 0
-  /** The value of `sentBytes` before that batch. */
+  /** The value of `sentBytes` when the batch in flight was started. */
   private batchStart = 0
   private owesDrain = false
   private failure: Error | undefined
@@ -39,7 +39,7 @@ export class TlsConnection implements Connection {
   private paused = false
   private linger: Linger | undefined
 
-  /** The handshake begins with `answer`. */
+  /** Wraps an accepted socket. Call `answer` to begin the handshake. */
   static accepted(socket: Socket, remote: string, handlers: ConnectionHandlers): TlsConnection {
     // Otherwise the connection would stay open if the caller leaves during the handshake.
     socket.allowHalfOpen = false
@@ -73,7 +73,7 @@ export class TlsConnection implements Connection {
   ) {
     this.outer = socket
     this.handleErrors(socket)
-    // The TLS socket may report its own end from within `destroy`.
+    // Listen on the TCP socket: the TLS socket may emit its 'close' from within `destroy`.
     socket.on('close', () => this.onClose())
   }
 
@@ -236,7 +236,7 @@ export class TlsConnection implements Connection {
   }
 }
 
-/** Replaces OpenSSL's message, which consists mostly of numbers and the path of its source. */
+/** Replaces OpenSSL's message, which is mostly numbers and a source path, by its reason. */
 function withPlainMessage(error: Error): Error {
   const { reason } = error as { reason?: unknown }
   if (typeof reason !== 'string') return withMessage(error)

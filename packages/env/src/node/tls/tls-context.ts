@@ -25,7 +25,7 @@ export class NodeTlsContext implements TlsContext {
   private readonly hasCas: boolean
   private readonly protocols: readonly string[]
   private readonly secureContext: SecureContext
-  /** The key says whether the server offers protocols. */
+  /** The handshake servers, keyed by whether they offer ALPN protocols. */
   private readonly servers = new Map<boolean, Server>()
   private readonly handshakes = new WeakMap<Socket, OnHandshake>()
 
@@ -58,8 +58,8 @@ export class NodeTlsContext implements TlsContext {
         key: own.privateKey.export({ type: 'pkcs8', format: 'pem' }),
       }),
       minVersion: 'TLSv1.2',
-      // A resumed session counts as authorized without a certificate, and its name is not checked.
-      // Renegotiation could change the certificate after the login.
+      // No session tickets: a resumed session counts as authorized without a certificate, and its
+      // name is not checked. No renegotiation: it could change the certificate after the login.
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
     }
     try {
@@ -80,19 +80,19 @@ export class NodeTlsContext implements TlsContext {
     return (['server', 'client'] as const).every((use) => this.store.pathOf(chain, use))
   }
 
-  /** Begins a handshake on a connected socket. The caller judges the certificate by `channelOf`. */
+  /** Begins a handshake on a connected socket. The caller must verify the peer with `channelOf`. */
   connect(socket: Socket, name: string | undefined): TLSSocket {
     return nodeTls().connect({
       socket,
       secureContext: this.secureContext,
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
-      // The standard forbids an IP address here.
+      // The standard forbids an IP address as the server name (SNI).
       ...(name === undefined || isIP(name) !== 0 ? {} : { servername: name }),
     })
   }
 
-  /** Answers a handshake. A `TLSSocket` without a server would not verify client certificates. */
+  /** Answers a handshake through a `Server`: a bare `TLSSocket` verifies no client certificate. */
   accept(socket: Socket, offered: readonly string[], onHandshake: OnHandshake): void {
     const hasAlpn = this.protocols.some((protocol) => offered.includes(protocol))
     const server = this.servers.get(hasAlpn) ?? this.serveHandshakes(hasAlpn)

@@ -4,16 +4,16 @@ import { childrenOf, element, objectId, sequence, Tag } from './der'
 import { nameOf, pemBlock, readCertificateBlocks } from './pem'
 
 /**
- * The CAs of a bundle, and the paths from certificates to them.
+ * The CAs of a bundle, and the paths from certificates to those CAs.
  *
- * OpenSSL ends a path only at a self-signed CA, or at one whose trust settings name the use. Node's
- * `allowPartialTrustChain` would lift that rule, but servers ignore it, and Node.js 20.3 lacks it.
- * An intermediate CA whose issuer is not in the bundle therefore gets such settings. OpenSSL then
- * checks neither that CA's extended key usage nor its dates: the settings name only the uses that
- * it allows, and `channelOf` checks the dates.
+ * OpenSSL ends a path only at a self-signed CA, or at a CA whose trust settings name the use
+ * (server or client). Node's `allowPartialTrustChain` would lift that rule, but servers ignore it,
+ * and Node.js 20.3 lacks it. So we add such settings to an intermediate CA whose issuer is not in
+ * the bundle. OpenSSL then checks neither that CA's extended key usage nor its dates. To make up
+ * for that, the settings name only the uses that the CA allows, and `channelOf` checks the dates.
  *
- * Only OpenSSL grants trust, in a handshake. `pathOf` knows no name constraints and no limits of a
- * path's length, and serves only to withdraw trust later, or to explain a refusal.
+ * Only OpenSSL grants trust, in a handshake. `pathOf` ignores name constraints and path length
+ * limits, so it serves only to withdraw trust later, or to explain a refusal.
  */
 
 const USE_IDS: Readonly<Record<CertificateUse, string>> = {
@@ -23,12 +23,12 @@ const USE_IDS: Readonly<Record<CertificateUse, string>> = {
 const ANY_USE_ID = '2.5.29.37.0'
 const USES: readonly CertificateUse[] = ['server', 'client']
 
-/** The fingerprint of each certificate's CA, so that a reload checks no signature again. */
+/** Caches the fingerprint of each certificate's signer, so that a reload rechecks no signature. */
 const SIGNERS = new WeakMap<X509Certificate, string>()
 
 interface Authority {
   readonly certificate: X509Certificate
-  /** Whether paths end here. Otherwise they go on to its issuer, which is in the bundle, too. */
+  /** Whether paths end at this CA. Otherwise they go on to its issuer in the same bundle. */
   readonly isAnchor: boolean
   /** The uses of the certificates that it may vouch for. */
   readonly uses: readonly CertificateUse[]
@@ -64,7 +64,7 @@ export class TrustStore {
       else return { certificate, ...lists, settingsBytes: settings.length }
       return []
     })
-    // OpenSSL keeps the first of two copies, and a plain copy must not undo a rejection.
+    // Copies with trust settings come first: OpenSSL keeps the first, and a rejection must win.
     usable.sort((a, b) => b.settingsBytes - a.settingsBytes)
     const cas = usable.map(({ certificate }) => certificate)
     this.authorities = usable.map((each) => authorityOf(each.certificate, each, cas))
@@ -144,7 +144,7 @@ export function usesOf({ keyUsage }: X509Certificate): CertificateUse[] {
   return USES.filter((use) => keyUsage?.includes(USE_IDS[use]) ?? true)
 }
 
-/** The CA that has signed the last link. Of several copies, it is the one that lasts longest. */
+/** Returns the CA that signed the last link of `path`. Of several, the one that expires last. */
 function issuerAmong(
   cas: readonly X509Certificate[],
   path: readonly X509Certificate[],
@@ -170,7 +170,7 @@ function hasSigned(ca: X509Certificate, certificate: X509Certificate): boolean {
   }
 }
 
-/** A CA that has changed its key may have its own name as the issuer, but another key id. */
+/** Equal names are not enough: a CA with a new key may be signed by its own old key. */
 function isSelfSigned(certificate: X509Certificate): boolean {
   const { subject, issuer, ca } = certificate
   return subject === issuer && (!ca || certificate.checkIssued(certificate))
@@ -193,7 +193,7 @@ function authorityOf(
   return { certificate, isAnchor, uses }
 }
 
-/** @returns undefined if they are damaged. */
+/** Parses OpenSSL's trust settings. Returns undefined if they are damaged. */
 function readSettings(settings: Buffer): TrustSettings | undefined {
   try {
     const fields = settings.length === 0 ? [] : childrenOf(settings)

@@ -48,7 +48,7 @@ export const NEVER_MS = Date.UTC(9999, 11, 31, 23, 59, 59)
 export function writeCertificate(subject: Subject, issuer: Issuer): string {
   const algorithm = algorithmOf(issuer.privateKey)
   const serial = randomBytes(16)
-  // The number must be positive, and must not begin with a zero.
+  // The serial number must be positive, and must not begin with a zero byte.
   serial[0] = 0x40 | (serial[0]! & 0x3f)
   const signed = sequence(
     element(Tag.wrapper, element(Tag.integer, Buffer.of(2))),
@@ -64,7 +64,7 @@ export function writeCertificate(subject: Subject, issuer: Issuer): string {
   return pemBlock('CERTIFICATE', sequence(signed, algorithm, signature))
 }
 
-/** The issuer of a CA's own certificate, and of those that it signs. */
+/** Returns the `Issuer` for a new CA, which signs the CA's own certificate and all others. */
 export function newIssuer(commonName: string, publicKey: KeyObject, privateKey: KeyObject): Issuer {
   return { name: distinguishedName(commonName), keyId: keyIdOf(publicKey), privateKey }
 }
@@ -140,7 +140,7 @@ function alternativeName(name: string): Buffer {
 }
 
 function ipv6Bytes(address: string): Buffer {
-  // A URL has the address in hexadecimal groups only. Certificates know no zones.
+  // `URL` normalizes the address to hexadecimal groups. The zone is dropped: X.509 has none.
   const plain = new URL(`http://[${address.split('%')[0]}]`).hostname.slice(1, -1)
   const [head = [], tail = []] = plain.split('::').map((half) => half.match(/\w+/g) ?? [])
   const groups = [...head, ...Array<string>(8 - head.length - tail.length).fill(''), ...tail]

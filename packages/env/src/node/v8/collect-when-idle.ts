@@ -12,8 +12,8 @@ const ACTIVE_MAX = 0.2
 
 /**
  * Collects garbage once, after the first second in which the event loop had little to do. V8
- * collects only while a program allocates, so an idle process would keep the garbage from its
- * start. The pause of some 20 ms affects few requests then.
+ * collects only while a program allocates, so an idle process would keep its startup garbage. The
+ * pause of about 20 ms then affects few requests.
  * @param collect Replaced in tests, like `checkEveryMs`.
  */
 export function collectWhenIdle(collect = collectGarbage, checkEveryMs = CHECK_EVERY_MS): void {
@@ -42,6 +42,6 @@ function collectGarbage(): void {
   // later. So the flag is reset.
   setFlagsFromString('--no-expose-gc')
   collect()
-  // In a turn of its own, because each collection is a pause.
+  // The second collection runs in a later turn, because each one pauses the event loop.
   setImmediate(() => collect(FULL_COLLECTION)).unref()
 }

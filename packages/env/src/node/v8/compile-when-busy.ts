@@ -3,28 +3,27 @@ import { holdCompilers } from './hold-compilers'
 import { letSmallHeapGrow } from './let-small-heap-grow'
 
 /**
- * Keeps V8's optimising compilers out of a process that has nothing to do. The first function that
- * they compile costs 5 to 9 MiB of memory, which the process never gives back.
+ * Keeps V8's optimising compilers off while the process is idle. The first function that they
+ * compile costs 5 to 9 MiB of memory, which the process never gives back.
  *
- * Code runs as bytecode meanwhile, and V8 counts its calls as always. So it compiles what is hot as
- * soon as one of these lets the compilers in, for good:
+ * Meanwhile code runs as bytecode, and V8 counts its calls as usual. So V8 compiles the hot code as
+ * soon as the compilers are enabled. Any of these signs of work enables them for good:
  *
- * - READS_BUSY reads of sockets, or BYTES_BUSY from them, within READS_WITHIN_MS: there are
- *   clients;
- * - FILE_BYTES_BUSY from files at the start, or later between two checks: there is data to recover;
- * - the first script: scripts come in few reads, and each runs dozens of commands;
- * - START_BUSY_MS of processor time at the start;
+ * - READS_BUSY socket reads, or BYTES_BUSY bytes, within READS_WITHIN_MS: there are clients;
+ * - FILE_BYTES_BUSY read from files at startup, or between two checks: there is data to recover;
+ * - the first Lua script: scripts arrive in few reads, but each runs dozens of commands;
+ * - START_BUSY_MS of processor time at startup;
  * - later, BUSY_SHARE of a processor between two checks.
  *
  * From then on the process also trades memory for fewer collections: see `letSmallHeapGrow`.
  *
- * Rejected: `--max-optimized-bytecode-size=0`, because V8 then never compiles a function that has
- * asked for it once.
+ * Rejected: `--max-optimized-bytecode-size=0`, because V8 never retries a function that it has once
+ * declined to compile.
  */
 
-/** Idle members of a cluster read less; a client that calls all the time needs some 10 ms. */
+/** Idle cluster members read less often. A busy client causes this many reads in about 10 ms. */
 const READS_BUSY = 20
-/** A replica gets the changes of many keys in each read. */
+/** A busy replica may make few reads, because each read brings the changes of many keys. */
 const BYTES_BUSY = 256 * 1024
 const READS_WITHIN_MS = 100
 const FILE_BYTES_BUSY = 4 * 1024 * 1024
@@ -37,7 +36,7 @@ const CHECK_EVERY_MS = 1_000
 const BUSY_SHARE = 0.3
 
 class Compilers {
-  /** Read on the hot path. */
+  /** Whether the compilers are off. Read on the hot path. */
   isHeld = false
   private reads = 0
   private bytes = 0

@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8'
 
-/** Each optimising compiler's flag for the functions that it may compile. */
+/** The V8 flags that select which functions each optimising compiler may compile. */
 const FILTERS = ['--turbo-filter', '--maglev-filter'] as const
 
 /**

@@ -2,7 +2,7 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 
 /** The heap may reach four times its live size before it is collected: the most that V8 chooses. */
 const GROWING_PERCENT = 300
-/** With more old objects than this, V8 decides alone. So the heap gains at most 96 MiB by this. */
+/** With a larger old generation, V8 chooses the growth. So this costs at most 96 MiB. */
 const SMALL_BYTES_MAX = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 1_000
 /** In a process with little memory, the heap and its buffers grow by only this much. */
@@ -16,10 +16,11 @@ export function keepHeapTight(): void {
 }
 
 /**
- * Avoids collections of the whole heap that only short-lived buffers cause. V8 counts the bytes of
- * new buffers as growth of the old generation, and lets a small one grow by some 10 MiB. A node's
- * data lies outside the heap, so changes of a large value start such a collection several times a
- * second. With a higher limit, the cheap collection of new objects frees those buffers first.
+ * Avoids full garbage collections that are caused only by short-lived buffers. V8 counts the bytes
+ * of new buffers as growth of the old generation, and lets a small old generation grow by only
+ * about 10 MiB. A node's heap is small, because its data lies outside it, so changes of a large
+ * value would start several full collections a second. With a higher limit, the cheap collection of
+ * young objects frees those buffers first.
  */
 export function letSmallHeapGrow(): void {
   let percent = 0
@@ -31,7 +32,7 @@ export function letSmallHeapGrow(): void {
     const wanted = heap.isTight ? TIGHT_PERCENT : usual
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`)
     if (wanted === TIGHT_PERCENT && percent !== wanted) {
-      // A busy machine would delay the thread that frees buffers.
+      // Free buffers on the main thread: on a busy machine, the background thread would lag.
       setFlagsFromString('--no-concurrent-array-buffer-sweeping')
     }
     percent = wanted

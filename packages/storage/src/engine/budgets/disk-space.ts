@@ -9,10 +9,7 @@ import {
 import type { ManifestState } from '../../manifest/format'
 import { TableKind } from '../../table/table-info'
 
-/**
- * Free space is measured after writes of this size, or of this share of the reserve if that is
- * less.
- */
+/** Free space is measured after this many bytes, or this share of the reserve if that is less. */
 const MEASURE_EVERY_BYTES_MAX = 8 * 1024 * 1024
 const MEASURE_EVERY_SHARE = 1 / 8
 /** While the disk is full, free space is checked this often. */
@@ -21,10 +18,7 @@ const MEASURE_EVERY_MS = 1_000
 const FREE_BYTES_AGE_MS = 10_000
 /** Without a reserve, a full disk counts as free again when it has this much space. */
 const FREE_BYTES_MIN = 1024 * 1024
-/**
- * The share of the reserve that removals may not use. Flushes and merges need it to free the
- * removed values' space.
- */
+/** Deletes may not use this share of the reserve: flushes and merges need it to free space. */
 const KEPT_SHARE = 1 / 4
 /** On a full disk a merge may always use this share of the free space to move values. */
 const HEADROOM_SHARE = 1 / 4
@@ -39,8 +33,8 @@ export interface SpacePorts {
 /**
  * Watches the free space of the disk. The disk counts as full when a write has failed with ENOSPC,
  * or when less than the reserve is free. Then the store accepts no new values. The reserve is for
- * work that frees space: removals may use most of it, flushes and merges all. A full disk is
- * checked every second.
+ * work that frees space: removals (writes of tombstones only) may use most of it, flushes and
+ * merges all of it. A full disk is checked every second.
  */
 export class DiskSpaceMonitor {
   full = false
@@ -51,10 +45,7 @@ export class DiskSpaceMonitor {
   /** Bytes that removals may still use while the disk is full. */
   private forRemovals = 0
   private sinceMeasured = 0
-  /**
-   * All bytes that were ever passed to `spend`, and those of the last call, which may not be on the
-   * disk yet.
-   */
+  /** The total ever passed to `spend`, and the last amount, which may not be on the disk yet. */
   private spentBytes = 0
   private lastSpentBytes = 0
   private measuredBytes: number | undefined
@@ -70,10 +61,7 @@ export class DiskSpaceMonitor {
     private readonly ports: SpacePorts,
   ) {}
 
-  /**
-   * Whether a write may use `bytes` more bytes.
-   * @param isRemoval Whether it has only tombstones.
-   */
+  /** Whether a write of `bytes` bytes is allowed. A removal is a write of tombstones only. */
   takes(bytes: number, isRemoval: boolean): boolean {
     return !this.full || (isRemoval && bytes <= this.forRemovals)
   }
@@ -127,13 +115,12 @@ export class DiskSpaceMonitor {
     this.setFull()
   }
 
-  /** Resolves when there is space, or the watch is closed. */
+  /** Resolves when the disk has space again, or when this monitor is closed. */
   whenFree(): Promise<void> {
     if (!this.full || this.closed) return Promise.resolve()
     return new Promise((resolve) => this.waiting.push(resolve))
   }
 
-  /** Measures the free space now. */
   async measure(): Promise<void> {
     if (this.measuring || this.closed) return
     this.measuring = true
@@ -143,7 +130,7 @@ export class DiskSpaceMonitor {
       const free = await this.ports.disk.freeBytes(this.directory)
       this.measuredBytes = free
       const reserve = this.reserveNow()
-      // With a margin, so that the state does not change back and forth.
+      // A full disk must exceed the reserve by a margin, so that the state does not flap.
       const enough = this.full ? Math.max(reserve * 1.25, FREE_BYTES_MIN) : reserve
       const keptBytes = (this.reserveBytes || FREE_BYTES_MIN) * KEPT_SHARE
       this.forRemovals = free - keptBytes - (this.spentBytes - writtenBytes)
@@ -167,8 +154,8 @@ export class DiskSpaceMonitor {
   }
 
   /**
-   * The free space below which values are refused. It may exceed the configured reserve, because a
-   * merge that lacks space cannot free any, however much is removed.
+   * The free space below which values are refused. This may exceed the configured reserve: merges
+   * need working space, and without merges no number of deletes frees any space.
    */
   private reserveNow(): number {
     const { reserveBytes } = this
@@ -217,8 +204,8 @@ export class DiskSpaceMonitor {
 /** Bytes that a merge of all data may write before it can release any of its inputs. */
 export interface MergeHeadroom {
   /**
-   * The largest table of each run, added up. A merge reads one table of each run at a time, and can
-   * remove it only when all its live cells are in new tables.
+   * The sum over all runs of each run's largest table. A merge reads one table of each run at a
+   * time, and can remove that table only when all its live cells are in new tables.
    */
   readonly tableBytes: number
   /**
@@ -228,7 +215,6 @@ export interface MergeHeadroom {
   readonly valueBytes: number
 }
 
-/** Pure. */
 export function mergeHeadroomOf({
   tables,
   valueFiles,

@@ -4,20 +4,14 @@ import type { StagingMemory } from '../flush/staging'
 import type { CellCache } from '../read/cell-cache'
 import { WAITING_MAX } from '../write/write-delay'
 
-/**
- * While a flush is late, memtables grow beyond their size. The cache is reduced each time they have
- * grown by this much.
- */
+/** The block cache shrinks each time the memtables grow by this much, as when a flush is late. */
 const GROWTH_BYTES = 256 * 1024
 
 /** The share of the memory that is kept for threads, which need it for sorting and writing. */
 const WORKER_SHARE = 1 / 16
-/** A memtable's chunks and pages take this many times the bytes in use. */
+/** A memtable allocates this many times the bytes that it uses. */
 const HELD_FACTOR = 1.25
-/**
- * The minimum memory of a memtable, however small its cells are, because its index consists of
- * pages.
- */
+/** A memtable allocates at least this much, because its index is made of whole pages. */
 const MEMTABLE_BYTES_HELD_MIN = 176 * 1024
 const REWRITTEN_GROWTH = 1.25
 const CACHE_BYTES_MIN = 64 * 1024
@@ -32,16 +26,16 @@ function memtableBytesHeld({ memtableBytes }: StoreSettings): number {
 }
 
 /**
- * The size up to which a memtable may grow when most of it is overwritten. The memory must hold two
- * memtables of this size, the copy of one of them for its flush, one memtable of the usual size,
- * and the cache of single cells.
+ * The size up to which a memtable may grow when most of it is overwritten. The store's memory must
+ * fit two memtables of this size, a copy of one such memtable for its flush, one memtable of the
+ * usual size, and the cache of single cells.
  */
 export function rewrittenBytesMax({ memtableBytes }: StoreSettings): number {
   const isTiny = memtableBytes * HELD_FACTOR < MEMTABLE_BYTES_HELD_MIN
   return isTiny ? memtableBytes : memtableBytes * REWRITTEN_GROWTH
 }
 
-/** Memory for the copy of the largest memtable. */
+/** Memory for the copy that a flush makes of the largest possible memtable. */
 export function stagedBytesMax(settings: StoreSettings): number {
   return memtableBytesHeld(settings) * REWRITTEN_GROWTH
 }
@@ -50,10 +44,7 @@ export function cellCacheBytes({ memoryBytesMax }: StoreSettings): number {
   return Math.min(Math.floor(memoryBytesMax * CELLS_SHARE), CELLS_BYTES_MAX)
 }
 
-/**
- * Memory left for blocks, large values, filters and indexes when memtables and single cells take
- * `heldBytes`.
- */
+/** Memory for blocks, large values, filters and indexes, if all other users take `heldBytes`. */
 export function cacheBytes(settings: StoreSettings, heldBytes: number): number {
   const bytes = settings.memoryBytesMax * (1 - WORKER_SHARE)
   return Math.max(CACHE_BYTES_MIN, Math.floor(bytes - heldBytes))
@@ -71,25 +62,25 @@ export class MemoryBudget {
   ) {}
 
   /**
-   * Gives the block cache all memory that memtables do not need until the next one is started or
-   * flushed. So in times without writes, reads have most of the memory.
+   * Resizes the block cache to all memory that the memtables will not need before the next memtable
+   * is started or flushed. So in times without writes, reads have most of the memory.
    */
   share(): void {
     const { cache, settings, memtables, pool } = this.parts
     const usual = memtableBytesHeld(settings)
     const staged = Math.max(this.staging.bytes, memtables.length > 1 ? usual : 0)
-    // Pending cells lie in memtables, in addition to the size at which these are full.
+    // Pending writes also lie in memtables, on top of the size at which a memtable is full.
     let growth = settings.pendingBytesMax
     for (const { memoryBytes } of memtables) growth += Math.max(0, usual - memoryBytes)
     // Memtables grow into the pool's free memory before they allocate more.
     const pooled = pool.bytesOutside(this.memtableBytes) + Math.max(0, growth - pool.bytes)
     const forWrites = staged + this.memtableBytes + pooled
-    // When flushes are furthest behind, lookups need what little is left for filters and indexes.
+    // If flushes are far behind, pause the cell cache: lookups need filters and indexes more.
     const forCells = cellCacheBytes(settings)
     const isShort = cacheBytes(settings, forWrites + forCells) < forCells
     this.cells.setPaused(memtables.length > WAITING_MAX && isShort)
     cache.resize(cacheBytes(settings, forWrites + this.cells.takenBytes))
-    // The cache keeps the indexes that are in use. If they do not fit, the pool gives way.
+    // The cache cannot evict indexes that are in use. If they do not fit, shrink the pool.
     const used = this.cells.takenBytes + this.staging.bytes + this.memtableBytes + cache.bytes
     pool.drop(used + pool.bytes - settings.memoryBytesMax * (1 - WORKER_SHARE))
     this.sharedBytes = this.memtableBytes

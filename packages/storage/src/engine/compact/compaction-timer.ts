@@ -1,10 +1,10 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
-/** Writes are counted for this long. */
+/** Writes are counted for this long to decide whether the store is quiet. */
 const QUIET_MS = 500
 /**
- * The store is quiet if it takes less than this share of a memtable in `QUIET_MS`: about a thousand
- * small writes a second. Merges for a quiet store then take a few percent of a processor.
+ * The store is quiet if less than this share of a memtable is written in `QUIET_MS`: about 1,000
+ * small writes a second. The extra merges of a quiet store then take a few percent of a processor.
  */
 const QUIET_SHARE = 1 / 256
 /** Merges for expired values are at least this far apart, so that each finds more of them. */
@@ -21,8 +21,8 @@ export interface CompactionTimerParts {
 }
 
 /**
- * Wakes the compactor for work that no flush announces: a merge that waits for a pause in the
- * writes, or values that expire. It does not keep the process alive.
+ * Wakes the compactor for work that no flush triggers: a merge that waits for a pause in the
+ * writes, or values that expire. The timer does not keep the process alive.
  */
 export class CompactionTimer {
   private timer: Timer | undefined
@@ -40,14 +40,14 @@ export class CompactionTimer {
     })
   }
 
-  /** Whether the last count has found few writes. Each count answers one call. */
+  /** Whether the last `countWrites` found few writes. Returns true at most once per count. */
   takeQuiet(): boolean {
     const { isQuiet } = this
     this.isQuiet = false
     return isQuiet
   }
 
-  /** Wakes the compactor for values that expire in `leftMs`. Infinity: none do. */
+  /** Wakes the compactor for values that expire in `leftMs`. Infinity cancels the timer. */
   awaitExpiry(leftMs: number): void {
     if (leftMs === Number.POSITIVE_INFINITY) this.cancel()
     else this.set(Math.min(EXPIRY_WAIT_MS_MAX, Math.max(EXPIRY_DELAY_MS, leftMs)), this.parts.wake)

@@ -36,8 +36,8 @@ export interface CompactorParts {
   readonly logger: Logger
   readonly worker: WorkerHandle
   /**
-   * The worker of `SideMerges`. It stays between full merges: each new thread may allocate from
-   * another arena of glibc's `malloc`, and every arena keeps the memory that it once needed.
+   * The worker of `SideMerges`. It is kept between full merges, because each new thread may use
+   * another arena of glibc's `malloc`, and an arena never returns the memory that it once needed.
    */
   readonly sideWorker: WorkerHandle
   readonly tables: TableSet
@@ -51,29 +51,27 @@ export interface CompactorParts {
 }
 
 /**
- * Merges tables in the background, one job at a time. `compaction/picker` decides which.
+ * Merges tables in the background, one job at a time. `compaction/picker` picks the next job.
  *
- * - `Merger` runs a merge of data tables, and `SideMerges` small ones beside a long one.
- * - `PurgeGate` checks what a job has purged, and `ValueMover` picks value files to empty.
+ * - `Merger` runs a merge of data tables. `SideMerges` runs small merges during a full merge.
+ * - `PurgeGate` checks that a finished job's purges are still safe.
+ * - `ValueMover` picks value files to empty.
  * - `CompactionTimer` wakes the compactor when no flush does.
  */
 export class Compactor {
   readonly counts: CompactionCounts = { compactions: 0, bytesCompacted: 0, tombstonesPurged: 0 }
   private running: Promise<void> | undefined
-  /**
-   * Whether `wake` was called while `run` was busy. It may have missed the new work, so it is
-   * called again.
-   */
+  /** Set if `wake` was called during `run`, which may have missed the new work and must repeat. */
   private again = false
   private closed = false
   /** The pause after a failure. */
   private readonly rest: Sleeper
-  /** Delete tables from which a job could purge nothing. They stay here until something changes. */
+  /** Delete tables with nothing left to purge. They are skipped until something changes. */
   private readonly tried = new Set<number>()
   /** Counts the calls of `proofsMoved`. */
   private proofChanges = 0
   private readonly gate: PurgeGate
-  /** Set when the gate has stopped a merge. The next one purges nothing, so that it ends. */
+  /** Set when the gate has refused a merge. The next merge purges nothing, so it can finish. */
   private wasRefused = false
   /** Exists during a full merge. */
   private side: SideMerges | undefined
@@ -107,8 +105,8 @@ export class Compactor {
 
   /** Looks for merges that free space, because the disk is full. */
   freeSpace(): void {
-    // A running merge checks the disk itself when it ends. Waking it each time would make it run
-    // for ever.
+    // A running merge checks the disk itself when it ends. Waking the compactor on every call would
+    // keep its loop running for ever.
     if (this.running === undefined) this.wake()
   }
 
@@ -117,7 +115,7 @@ export class Compactor {
     this.gate.noteFlushed(minStamp)
   }
 
-  /** Tombstones that could not be purged before may be purgeable now. */
+  /** Called when tombstones that could not be purged before may be purgeable now. */
   proofsMoved(): void {
     this.proofChanges += 1
     this.tried.clear()
@@ -134,7 +132,7 @@ export class Compactor {
   }
 
   /**
-   * Merges all data and moves all large values, as many at a time as fit on the disk. Then purges
+   * Merges all data and moves all large values, in batches that fit the disk. Then purges
    * tombstones.
    * @throws the first error of these jobs.
    */
@@ -147,7 +145,7 @@ export class Compactor {
     await this.force('purge')
   }
 
-  /** Reads all tables completely, after the running job. */
+  /** Reads and checks all tables, once the running job has ended. */
   async verify(): Promise<VerifyResult> {
     const { tables, worker, directory, settings } = this.parts
     const { version } = tables
@@ -164,7 +162,7 @@ export class Compactor {
       for (const damage of result.damages) tables.quarantine(damage)
       return result
     } catch (error) {
-      // A merge that cannot be installed cancels all jobs of the worker.
+      // A merge that cannot be installed cancels all jobs of the worker, this one too. Try again.
       if (this.closed || systemCode(error) !== 'ECANCELED') throw error
     } finally {
       version.release()
@@ -249,7 +247,7 @@ export class Compactor {
     return true
   }
 
-  /** Makes the store fail, which halts the compactor, if the error leaves its files in doubt. */
+  /** Logs the error. If the error leaves the store's files in doubt, the store fails. */
   private noteFailure(error: unknown): void {
     const { logger, space, tables, onFailed } = this.parts
     const code = systemCode(error)
@@ -331,16 +329,14 @@ export class Compactor {
     )
   }
 
-  /**
-   * Remembers that a purge job could purge nothing more, unless proofs have moved since it began.
-   */
+  /** Marks delete tables as `tried`, unless `proofsMoved` was called since the job began. */
   private noteTried(numbers: readonly number[], proofChanges: number): void {
     if (proofChanges !== this.proofChanges) return
     for (const number of numbers) this.tried.add(number)
   }
 }
 
-/** A compaction that a caller has requested, and its error. */
+/** A compaction that was requested through `compactAll`. */
 interface CompactionRequest {
   readonly type: Compaction['type']
   /** Value files that are still to be emptied. */

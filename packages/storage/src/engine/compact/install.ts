@@ -36,9 +36,9 @@ export function installFlush(
 }
 
 /**
- * The state after a merge has written `infos`. They replace the cells of its inputs up to `upTo`,
- * or the whole inputs if `upTo` is undefined. Pure except for `deleteRun`, which returns the run
- * for the merge's delete tables.
+ * The state after a merge has written `infos`. The new tables replace the cells of the merge's
+ * inputs up to `upTo`, or the whole inputs if `upTo` is undefined. Pure except for `deleteRun`,
+ * which returns the run for the merge's delete tables.
  */
 export function installMerge(
   state: ManifestState,
@@ -52,8 +52,8 @@ export function installMerge(
     const { info } = entry
     if (target.inputs.has(info.number)) {
       if (upTo === undefined || comparePositions(info.last, upTo) <= 0) continue
-      // An earlier merge, cut short by a crash, may have come further. Never move `after` back, or
-      // removed cells would reappear.
+      // An input's cells up to `after` are already merged. An earlier merge, cut short by a crash,
+      // may have come further. Never move `after` back, or removed cells would reappear.
       const isUntouched = comparePositions(upTo, entry.after ?? info.first) < 0
       tables.push(isUntouched ? entry : { ...entry, after: upTo })
     } else if (target.applied?.has(info.number)) tables.push({ ...entry, applied: true })
@@ -105,7 +105,7 @@ export function mayJoin(state: ManifestState, run: number, inputs: readonly numb
   )
 }
 
-/** The position before which no cell of the table counts. */
+/** Where the table effectively begins: its cells up to `after` were merged into other tables. */
 function startOf({ info, after }: ManifestTable): Position {
   return after !== undefined && comparePositions(after, info.first) > 0 ? after : info.first
 }

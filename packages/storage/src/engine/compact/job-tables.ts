@@ -1,4 +1,4 @@
-/** The tables that merges and purge jobs read, and the settings of those that they write. */
+/** Helpers that describe the input and output tables of merges and purge jobs. */
 import type { Clock } from '@cassiopeia/env'
 import type { TableRef } from '../../jobs/job'
 import type { OutputSettings } from '../../jobs/job-output'
@@ -12,7 +12,7 @@ import type { TableSet } from '../versions/table-set'
 const NUMBERS_PER_JOB = 1_000_000
 /**
  * A merge of all data writes about this many tables. It releases its inputs table by table, so more
- * tables need less extra space. But small tables need many files for little gain, hence the limits.
+ * tables mean less extra space. But tiny tables mean many files for little gain, hence the limits.
  */
 const TABLES_PER_MERGE = 32
 const TABLE_BYTES_MIN = 2 * 1024 * 1024
@@ -30,7 +30,7 @@ export function entriesOf(tables: TableSet, numbers: readonly number[]): Manifes
   return tables.state.tables.filter(({ info }) => wanted.has(info.number))
 }
 
-/** Reserves table numbers for a job that reads `refs`. */
+/** The output settings for a job that reads `refs`. Reserves table numbers for the job. */
 export function outputSettings(
   { settings, directory, tables, clock }: OutputParts,
   refs: readonly TableRef[],
@@ -48,8 +48,8 @@ export function outputSettings(
 }
 
 /**
- * A merge compresses if it writes the bottom run. So does one with a compressed input, such as a
- * part of that run, because the space that is kept free for merges assumes that no data grows.
+ * A merge compresses its output if it writes the bottom run, or if any input is compressed. The
+ * space that is kept free for merges assumes that no output is larger than its inputs.
  */
 export function compressionOf(
   { compression, compressBottomRun }: StoreSettings,

@@ -38,14 +38,14 @@ export interface MergerParts extends OutputParts {
   readonly worker: WorkerHandle
   readonly mover: ValueMover
   readonly counts: CompactionCounts
-  /** Without a gate, every expired value becomes a tombstone. */
+  /** Without a gate the merge purges nothing: every expired value becomes a tombstone. */
   readonly gate: PurgeGate | undefined
   /** Whether a caller waits for the merge. */
   readonly isRequested: boolean
   readonly onProgress: () => void
 }
 
-/** Ends a merge whose purges `PurgeGate` has not admitted. Its earlier outputs stay installed. */
+/** Ends a merge whose purges `PurgeGate` has refused. Its earlier outputs stay installed. */
 export class PurgeRefused extends Error {}
 
 /** Runs one merge of data tables on a worker, and installs its outputs as they come. */
@@ -54,7 +54,7 @@ export class Merger {
   readonly runs: ReadonlySet<number>
   private readonly job: MergeJob
   private readonly target: MergeTarget
-  /** The delete tables that the merge applies. */
+  /** The delete tables whose tombstones the merge applies. */
   private readonly covers: ReadonlySet<number>
   private readonly written = new UninstalledOutputs()
   private installed: Promise<void> = Promise.resolve()
@@ -88,7 +88,7 @@ export class Merger {
     this.runs = new Set([run, ...entries.map((entry) => entry.run)])
   }
 
-  /** Call it in the turn of the constructor. @throws the errors of the job; `PurgeRefused`. */
+  /** Call this right after the constructor. @throws the errors of the job; `PurgeRefused`. */
   async run(): Promise<void> {
     const { worker, tables, counts } = this.parts
     try {
@@ -97,7 +97,7 @@ export class Merger {
       counts.bytesCompacted += result.bytesWritten
       await this.install({ ...result, upTo: undefined }, this.target.full ? this.covers : undefined)
     } catch (error) {
-      // If an install has failed, that is why the job was cancelled, so report it instead.
+      // A failed install cancels the job. In that case, report the install's error instead.
       await this.installed
       throw error
     } finally {
@@ -129,15 +129,15 @@ export class Merger {
   }
 
   /**
-   * The delete tables of a merge do not overlap, so they form one run. There is one for each data
-   * table, and that many runs would slow down reads and writes until the merge has ended.
+   * All delete tables that one merge writes share a run, since they do not overlap. There is one
+   * for each data table, and a run for each would slow down reads and writes during the merge.
    */
   private readonly takeDeleteRun = (): number => {
     this.deleteRun ??= this.parts.tables.takeRun()
     return this.deleteRun
   }
 
-  /** @throws PurgeRefused, also if `beforePurge` fails: merges must go on without it. */
+  /** @throws PurgeRefused, also if `beforePurge` fails: merging then goes on without purging. */
   private async admit(purged: Purged): Promise<void> {
     const { gate, logger } = this.parts
     try {
@@ -148,10 +148,7 @@ export class Merger {
     throw new PurgeRefused()
   }
 
-  /**
-   * The share of the time in which the merge may work: half for small ones that are not urgent,
-   * which leaves processors to others.
-   */
+  /** The share of the time that the merge may work. Small merges leave half to other work. */
   private workShare(inputs: readonly TableRef[]): number {
     const { tables, settings, isRequested } = this.parts
     const runs = new Set(tables.state.tables.map(({ run }) => run)).size

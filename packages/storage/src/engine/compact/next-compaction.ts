@@ -16,20 +16,16 @@ import { writesFormat2 } from '../table-format'
 import type { TableSet } from '../versions/table-set'
 import type { ValueMover } from './value-mover'
 
-/**
- * Upper runs are not merged into the bottom one to free space while they are smaller than this many
- * memtables.
- */
+/** Upper runs of less than this many memtables are not worth merging into the bottom run. */
 const SPACE_MEMTABLES = 2
 
-/** The parts of the store from which the picker's input is made. */
 export interface PickerParts {
   readonly settings: StoreSettings
   readonly clock: Clock
   readonly tables: TableSet
   readonly space: DiskSpaceMonitor
   readonly mover: ValueMover
-  /** Delete tables from which a job could purge nothing. They stay here until something changes. */
+  /** Delete tables with nothing left to purge. They are skipped until something changes. */
   readonly tried: ReadonlySet<number>
 }
 
@@ -40,7 +36,7 @@ export interface CompactionFacts {
   readonly busyRuns?: ReadonlySet<number>
 }
 
-/** Describes the store to the picker. @returns undefined when nothing needs a compaction. */
+/** Builds the picker's input from the store, and returns its choice; undefined if none is due. */
 export function nextCompaction(
   parts: PickerParts,
   { isQuiet = false, busyRuns }: CompactionFacts,
@@ -80,10 +76,10 @@ export function nextCompaction(
 }
 
 /**
- * The compaction of everything that a caller has requested.
+ * The full merge or purge job that a caller has requested.
  *
- * @param wanted Value files to empty. The compaction takes as many as fit on the disk; the set is
- *   cleared when none does.
+ * @param wanted Value files to empty. The compaction takes as many as fit on the disk. If none
+ * fits, this set is cleared.
  * @returns undefined when there is nothing to compact.
  */
 export function fullCompaction(
@@ -95,8 +91,8 @@ export function fullCompaction(
   const undamaged = state.tables.filter(({ info }) => !damage.tables.has(info.number))
   const data = undamaged.filter(({ info }) => info.kind === TableKind.data)
   const deletes = undamaged.filter(({ info }) => info.kind === TableKind.tombstones)
-  // Tombstones that were flushed since the merge are not applied. With one of them the whole
-  // output would count as not applied.
+  // Leave out delete tables that were flushed since the merge. They are not applied, and one
+  // unapplied input would make the whole output count as unapplied.
   const applied = data.length === 0 ? deletes : deletes.filter((entry) => entry.applied)
   const inputs = (type === 'merge' ? data : applied).map(({ info }) => info.number)
   const moved = inputs.length === 0 ? [] : mover.pickAmong(wanted)
@@ -107,7 +103,7 @@ export function fullCompaction(
   return { type, inputs, outputRun: 'new', full: true, moved, reason }
 }
 
-/** Milliseconds until half of a table that can be merged has expired. Infinity if that never happens. */
+/** Milliseconds until some mergeable table is half expired; Infinity if none ever will be. */
 export function untilExpiryMs(parts: Pick<PickerParts, 'settings' | 'clock' | 'tables'>): number {
   const { state, damage } = parts.tables
   const damagedRuns = new Set(
@@ -121,12 +117,12 @@ export function untilExpiryMs(parts: Pick<PickerParts, 'settings' | 'clock' | 't
   return firstMs === Number.POSITIVE_INFINITY ? firstMs : firstMs - passedMs(parts)
 }
 
-/** The time by which expired values are judged. */
+/** The time that merges use as "now" to decide whether a value has expired. */
 export function passedMs({ settings, clock }: Pick<PickerParts, 'settings' | 'clock'>): number {
   return settings.proof.passedMs?.() ?? clock.wallMs()
 }
 
-/** Whether any tombstone may be proven. None is while all stamps are zero. */
+/** Whether any tombstone may be proven to be on all replicas. A zero stamp proves nothing. */
 function mayProve(proofs: 'all' | 'none' | Uint8Array): boolean {
   return typeof proofs === 'string' ? proofs === 'all' : proofs.some((byte) => byte !== 0)
 }

@@ -14,8 +14,9 @@ export interface PurgeGateParts {
 }
 
 /**
- * The store's side of a purge, for one job at a time. A job judges by the state at its beginning,
- * so the gate checks what has happened since. `delete-log/purger` has the whole rule.
+ * Checks that a job's purges are still safe when its outputs are installed. A job decides by the
+ * store's state at its start, so the gate checks which cells have arrived since. It serves one job
+ * at a time. `delete-log/purger` has the whole rule.
  */
 export class PurgeGate {
   /** The smallest stamp of any cell that was flushed during the current job. */
@@ -23,7 +24,7 @@ export class PurgeGate {
 
   constructor(private readonly parts: PurgeGateParts) {}
 
-  /** The conditions for a job that begins now, and replaces these tables. */
+  /** The purge conditions for a job that starts now and replaces the tables `inputs`. */
   begin(inputs: readonly number[]): PurgeConditions {
     const { settings, tables, memoryMinStamp } = this.parts
     this.flushedMinStamp = undefined
@@ -32,7 +33,7 @@ export class PurgeGate {
       ({ info }) => info.kind === TableKind.data && !isInput.has(info.number),
     )
     return {
-      // The lists of value files can be long, and the job would get a copy of them.
+      // Omit the lists of value files: they can be long, and would be copied to the job's thread.
       data: tables
         .refs(others)
         .map((ref) => ({ ...ref, info: { ...ref.info, values: undefined } })),
@@ -47,8 +48,8 @@ export class PurgeGate {
   }
 
   /**
-   * Whether outputs that lack these cells may be installed. They may not if a cell that is as old
-   * as one of them has arrived meanwhile, because a deleted value could reappear.
+   * Whether outputs without the purged cells may be installed. They may not if a cell at least as
+   * old as a purged cell has arrived meanwhile, because a deleted value could reappear.
    * @throws the error of `beforePurge`. The outputs must not be installed then either.
    */
   async admits({ purgedMaxStamp, purgeTimes }: Purged): Promise<boolean> {

@@ -3,7 +3,7 @@ import type { DiskSpaceMonitor } from '../budgets/disk-space'
 import { type MergeCompaction, Merger, type MergerParts } from './merger'
 import { nextCompaction } from './next-compaction'
 
-/** Side merges begin with this many sorted runs, shortly before writes would be slowed. */
+/** Side merges start once there are this many sorted runs, shortly before writes are slowed. */
 const RUNS_MIN = 10
 
 export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | 'isRequested'> {
@@ -14,10 +14,10 @@ export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | '
 
 /**
  * Merges the runs that are flushed during one full merge, on a second thread. Compressing many
- * gigabytes takes minutes, and that many flushes would otherwise slow down reads and writes.
+ * gigabytes takes minutes, and the runs that pile up meanwhile would slow down reads and writes.
  *
- * These merges purge nothing, and have no input in common with the full merge. Both read delete
- * tables, so no purge job may begin before `close` has resolved. After an error no more begin.
+ * Side merges purge nothing, and share no input with the full merge. Both kinds read delete tables,
+ * so no purge job may begin before `close` has resolved. After an error no more side merges begin.
  */
 export class SideMerges {
   private running: Promise<void> | undefined
@@ -59,7 +59,7 @@ export class SideMerges {
     if (this.isEnding || space.full || settings.compactionBytesPerSecondMax > 0) return undefined
     if (tables.backlog.runs < RUNS_MIN) return undefined
     const picked = nextCompaction({ ...this.parts, tried: new Set() }, { busyRuns: this.busyRuns })
-    // The picker offers more than tiers once the full merge has no table left.
+    // Once all inputs of the full merge are gone, the picker may offer other kinds of merges.
     const isTier = picked?.type === 'merge' && picked.outputRun === 'new' && !picked.full
     return isTier ? picked : undefined
   }

@@ -13,8 +13,8 @@ const GARBAGE_MEMTABLES = 8
 /** Merges of at least this size, in memtables, move large values from tables to value files. */
 const VALUES_MEMTABLES = 0.25
 /**
- * The data is spread over about this many value files. Like a log file, each has at least the size
- * of a memtable. Larger files would need more space to be compacted.
+ * The data is spread over about this many value files, each at least as large as a memtable. Larger
+ * files would need more free space to be compacted.
  */
 const FILES_WANTED = 32
 const FILE_BYTES_MAX = 64 * 1024 * 1024
@@ -25,7 +25,7 @@ export interface ValueMoverParts {
   readonly space: DiskSpaceMonitor
 }
 
-/** Picks the value files whose values are moved by merges, so that the files can be removed. */
+/** Picks value files to compact: a merge moves their live values, so they can be removed. */
 export class ValueMover {
   /** Files that tables still need after a merge that should have emptied them. */
   private readonly stuck = new Set<ValueFileId>()
@@ -64,8 +64,9 @@ export class ValueMover {
   }
 
   /**
-   * How a merge of these tables treats large values.
-   * @param moved The files that it should empty. In a large store it may gather others instead.
+   * Plans what a merge of `inputs` does with large values.
+   * @param moved The value files to empty. If there are none, a large store may pick small files to
+   * combine (see `compaction/scattered`).
    */
   planFor(inputs: readonly TableRef[], moved: readonly ValueFileId[]): MovedValues {
     const { settings, tables, space } = this.parts
@@ -82,14 +83,14 @@ export class ValueMover {
     const fileBytes = Math.max(settings.memtableBytes, Math.ceil(stored / FILES_WANTED))
     return {
       directories: tables.values.directories,
-      // Not in small merges, whose few values would get a file of their own.
+      // Small merges leave values in the tables, or a few values would get a file of their own.
       bytesMin: isLarge || from.length > 0 ? settings.valueFileBytesMin : 0,
       fileBytes: Math.max(Math.min(FILE_BYTES_MAX, fileBytes), gatheredBytes),
       from,
     }
   }
 
-  /** Call it after a merge that should have emptied these files. */
+  /** Called after a merge that should have emptied `files`. Marks those still in use as stuck. */
   emptied(files: readonly ValueFileId[]): void {
     for (const file of this.stillNeeded(files)) this.stuck.add(file)
   }
@@ -106,7 +107,7 @@ export class ValueMover {
     throw Object.assign(new Error(message), { code: 'ENOSPC' })
   }
 
-  /** Call it after a drop: damage that kept values in place may no longer matter. */
+  /** Called after partitions were dropped: damage that kept files stuck may no longer matter. */
   dropped(): void {
     this.stuck.clear()
   }

@@ -31,15 +31,12 @@ const RETRY_MS = 100
 /** Table numbers for one flush: a table of values and one of tombstones. */
 const NUMBERS_PER_FLUSH = 2
 /**
- * A flush may take up to this share of the time in which its memtable has filled. It rests in
+ * A flush is paced to take this share of the time that its memtable took to fill. It pauses in
  * between, but works at least `WORK_SHARE_MIN` of the time.
  */
 const FILL_SHARE = 0.3
 const WORK_SHARE_MIN = 0.25
-/**
- * A flushed memtable warms the cache if the reads since the last flush reach this share of its
- * keys.
- */
+/** A flush warms the cell cache if the reads since the last flush reach this share of its keys. */
 const READS_SHARE = 1 / 8
 
 export interface FlusherParts {
@@ -66,9 +63,9 @@ export interface FlusherParts {
   readonly segments: (from: number, to: number) => readonly SegmentSize[]
   /** Makes everything in the log durable. */
   readonly syncLog: () => Promise<void>
-  /** Called in the turn in which the cells of a memtable have moved to these tables. */
+  /** Called synchronously when the store replaces a memtable by the tables of `outcome`. */
   readonly onSwapped: (mem: MemtableWithLog, outcome: JobOutcome) => void
-  /** Called when the log is only needed from this segment on. */
+  /** Called when the log segments below `logFirst` are no longer needed. */
   readonly onFlushed: (logFirst: number) => Promise<void>
   /** Called when the flush no longer holds the memtable's memory. */
   readonly onReleased: () => void
@@ -88,12 +85,9 @@ export class Flusher {
   private readsBefore = 0
   /** How many callers wait for their cells to be in tables. */
   private awaited = 0
-  /** Shared with the flush job: not 0 when it should no longer rest. */
+  /** A flag shared with the flush job: nonzero tells the job to stop pausing. */
   private readonly hurry: Uint8Array
-  /**
-   * Whether `wake` was called while `run` was busy. It may have missed the new work, so it is
-   * called again.
-   */
+  /** Set if `wake` was called during `run`, which may have missed the new work and must repeat. */
   private again = false
   private closed = false
 
@@ -135,10 +129,7 @@ export class Flusher {
     }
   }
 
-  /**
-   * Whether a flush should not wait: a caller needs tables, the disk is full, or the flusher is
-   * closing.
-   */
+  /** Whether to flush at once: a caller needs tables, the disk is full, or the store is closing. */
   get isUrgent(): boolean {
     return this.awaited > 0 || this.closed || this.parts.space.full
   }
@@ -176,8 +167,8 @@ export class Flusher {
           onFailed(error)
           return
         }
-        // The log may be unreadable where it has large values. Memory has them too, so flush them
-        // from there.
+        // The flush reads large values from the log, which may be what failed. The memtable has
+        // these values too, so take them from there next time.
         memtables[0]!.locations.clear()
         await sleep(timers, backoffMs(attempts, RETRY_MS, Number.POSITIVE_INFINITY))
       }
@@ -196,18 +187,13 @@ export class Flusher {
     await warmCache({ cells, timers, memtables, tablesMaxStampMs })
   }
 
-  /**
-   * Makes the flush run without rests if the next memtable or a caller is already waiting for it.
-   */
+  /** Tells the flush to stop pausing if the next memtable or a caller is waiting for it. */
   private hurryWhereNeeded(): void {
     this.hurry[0] = this.parts.memtables.length > 2 || this.awaited > 0 ? 1 : 0
     this.parts.rewriter.wakeIfDue()
   }
 
-  /**
-   * The share of the time in which a flush should work, if it begins now and its memtable has this
-   * many bytes.
-   */
+  /** The share of the time that a flush should work, if it starts now with `bytes` bytes. */
   private workShare(bytes: number): number {
     const { clock, throttle } = this.parts
     const nowMs = clock.monotonicMs()
@@ -278,7 +264,7 @@ export class Flusher {
       this.bytesFlushed += result.bytesWritten
       const restedMs = Math.max(0, clock.monotonicMs() - begunMs - result.workedMs)
       const { valueFiles } = result
-      // The manifest is about to refer to segments, which not every sync mode has synced.
+      // The manifest is about to refer to log segments, which some sync modes have not synced yet.
       if (valueFiles.length > 0) await this.parts.syncLog()
       return { infos: result.tables.map(reviveTableInfo), valueFiles, restedMs }
     } finally {
@@ -335,8 +321,8 @@ export interface FullDiskFlusherParts {
 }
 
 /**
- * Flushes memtables while the disk is full. No values are accepted then, so memtables would not
- * fill. A flush frees log segments, and lets merges apply the tombstones.
+ * Flushes memtables while the disk is full. No values are accepted then, so memtables would never
+ * fill up by themselves. A flush frees log segments, and lets merges apply the tombstones.
  */
 export class FullDiskFlusher {
   private flushing = false
@@ -347,14 +333,14 @@ export class FullDiskFlusher {
   work(): void {
     const { settings, memtables, flush } = this.parts
     const { usedBytes, memtable } = memtables.at(-1)!
-    // If a flush has failed, its memtable waits for free space. Perhaps only that flush can free
-    // any.
+    // A memtable whose flush has failed waits for free space, which perhaps only that flush can
+    // provide. So try again.
     const isWaiting = memtables.length > 1
     const isUseful = isWaiting || usedBytes >= settings.memtableBytes || memtable.tombstones > 0
     if (!isUseful || this.flushing) return
     this.flushing = true
-    // Errors can be ignored: writers get their own, and the flusher tries again when there is
-    // space.
+    // Errors can be ignored: writers get their own errors, and the flusher tries again when there
+    // is space.
     const done = () => {
       this.flushing = false
     }

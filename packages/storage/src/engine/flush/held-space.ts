@@ -2,9 +2,9 @@ import { storedBytes, type TableInfo, TableKind } from '../../table/table-info'
 import type { MemtableWithLog } from '../memtable-with-log'
 
 /**
- * Estimates the bytes on disk that the tombstones in memory have deleted, by the average size of a
- * cell. Merges can free them only after a flush. Tombstones are small, so in a quiet store they may
- * never fill their memtable.
+ * Estimates the bytes on disk that the tombstones in the memtables have deleted, from the average
+ * size of a cell. Merges can free these bytes only after a flush. Tombstones are small, so in a
+ * quiet store they may never fill their memtable.
  */
 export function heldBytes(
   memtables: readonly MemtableWithLog[],

@@ -15,20 +15,20 @@ const CELLS_PER_TURN = 2_048
  */
 const PENDING_SHARE = 1 / 16
 /**
- * An older memtable is rewritten when the current one is this full. The later this is, the more of
- * the older keys have been written again. But there must be enough space left for a flush, should
- * that be needed.
+ * The old memtable is rewritten when the current memtable is this full. The longer the wait, the
+ * more of the old keys have been overwritten. But enough space must remain to take writes during a
+ * flush, in case one is needed after all.
  */
 const FILL = 0.6
 /**
- * If more than this share of the older memtable is still live by then, it is flushed: keys that are
- * written only once belong in tables.
+ * The old memtable is flushed if its live cells still exceed this share of a memtable by then: keys
+ * that are written only once belong in tables.
  */
 const LIVE_SHARE_MAX = 1 / 5
 /**
- * The load counts as ended if the next memtable takes this many times as long to fill as the
- * previous one, and at least `WAIT_MS_MIN`. Then there is time for a flush. The minimum covers
- * loads that pause for some seconds, or switch to reads, and then continue.
+ * The rewriter waits for the next memtable to fill for this many times as long as the previous one
+ * took, and at least `WAIT_MS_MIN`. After that the load has probably ended, so there is time for a
+ * flush. The minimum covers loads that pause or switch to reads for some seconds.
  */
 const SLOWER_MAX = 2
 const WAIT_MS_MIN = 10_000
@@ -47,23 +47,22 @@ export interface RewriteParts {
   readonly memtables: readonly MemtableWithLog[]
   readonly committer: Committer
   readonly log: LogWriter
-  /** Whether a flush is needed: a caller waits for tables, or the disk for space. */
+  /** Whether a flush is needed: a caller is waiting for tables, or the disk is full. */
   readonly isUrgent: () => boolean
-  /** Whether tables have any tombstones. */
   readonly hasTombstones: () => boolean
 }
 
 /**
  * Avoids the flush of a memtable when most of its cells have been overwritten. Its keys will
- * probably be written again soon, so their table would only cause another merge.
+ * probably be written again soon, so flushing them would only cause another merge.
  *
  * 1. Wait until the next memtable is well filled.
  * 2. Find the cells of the old memtable that are still the newest of their keys.
- * 3. Write these to the log again, and to the current memtable.
- * 4. Then nothing needs the old memtable and its segments any more.
+ * 3. Write these cells to the log again, and to the current memtable.
+ * 4. The old memtable and its log segments can then be released.
  *
- * It can stop after any step, and the memtable is flushed instead. Cells that were already copied
- * do no harm, because equal cells count as one.
+ * The rewrite can stop after any step, and the memtable is flushed instead. Cells that were already
+ * copied do no harm, because equal cells count as one.
  *
  * @see RocksDB, "MemPurge: In-Memory Garbage Collection", 2021, for the idea.
  */
@@ -82,23 +81,17 @@ export class MemtableRewriter {
     this.rest = new Sleeper(parts.timers)
   }
 
-  /**
-   * The smallest stamp of the cells that are between two memtables at the moment; undefined when
-   * there are none.
-   */
+  /** A lower bound on the stamps of cells on their way to the new memtable; undefined if none. */
   get minStamp(): Buffer | undefined {
     return this.parts.committer.rewrites.pending > 0 ? this.movingMinStamp : undefined
   }
 
-  /** Call it when cells have been added to memory, and when `isUrgent` may have changed. */
+  /** Called when cells were added to a memtable, and when `isUrgent` may have changed. */
   wakeIfDue(): void {
     if (this.rest.isSleeping && (this.mustFlush() || this.isTime())) this.rest.wake()
   }
 
-  /**
-   * @returns whether the oldest memtable and its segments are no longer needed. If not, it must be
-   *   flushed.
-   */
+  /** @returns true if `mem` and its segments are no longer needed, false if it must be flushed. */
   async rewrite(mem: MemtableWithLog): Promise<boolean> {
     const { clock, log } = this.parts
     const nowMs = clock.monotonicMs()
@@ -109,7 +102,7 @@ export class MemtableRewriter {
       (await this.isNextFilled(Math.max(WAIT_MS_MIN, filledMs * SLOWER_MAX))) &&
       (await this.rewriteLive(mem))
     this.inARow = isRewritten ? this.inARow + 1 : 0
-    // The old segments are about to be removed, and not every sync mode has synced the new ones.
+    // The old segments are about to be removed, and the new segments may not be synced yet.
     if (isRewritten) await log.sync()
     return isRewritten
   }
@@ -150,8 +143,7 @@ export class MemtableRewriter {
   }
 
   /**
-   * @returns the slots whose keys have no newer version in the current memtable; undefined when a
-   *   flush is better.
+   * Finds the slots with no newer version in the current memtable; undefined if a flush is better.
    */
   private async findLive(memtable: Memtable): Promise<Float64Array | undefined> {
     const { memtables, settings, timers } = this.parts
@@ -220,7 +212,7 @@ export class MemtableRewriter {
 
   /**
    * Whether to flush instead. If the current memtable is full too, rewriting would deadlock: the
-   * rewritten cells would wait for a flush, and the flush for them.
+   * rewritten cells would wait for a flush, and the flush would wait for the rewrite.
    */
   private mustFlush(): boolean {
     return this.parts.memtables.length !== 2 || this.parts.isUrgent()

@@ -7,9 +7,9 @@ import type { MemtableWithLog } from '../memtable-with-log'
 const STEP_BYTES = 4 * 1024
 
 /**
- * Memory that the event loop shares with the flush's thread. Memtables are copied to it for their
- * flush. Its pieces are reused for each flush. Released ones would stay allocated until the
- * thread's garbage collector runs, which may take long.
+ * Memory that the event loop shares with the flush thread. A memtable is copied here for its flush.
+ * The buffers ("pieces") are reused for each flush, because a released buffer would stay allocated
+ * until the thread's garbage collector runs, which may take long.
  */
 export class StagingMemory {
   /** Allocated memory. */
@@ -18,7 +18,8 @@ export class StagingMemory {
   private taken: Uint8Array[] = []
 
   /**
-   * @param bytesMax The most to keep between flushes. Large cells need pieces of many sizes.
+   * @param bytesMax The most memory to keep between flushes. Without a limit, large cells would
+   * accumulate pieces of many sizes.
    * @param allocate Allocates memory that is shared with threads.
    */
   constructor(
@@ -26,7 +27,7 @@ export class StagingMemory {
     private readonly allocate: (bytes: number) => Uint8Array,
   ) {}
 
-  /** Returns the first `bytes` bytes of a piece, which the caller may use until `reset`. */
+  /** Returns a view of `bytes` bytes into a piece, which the caller may use until `reset`. */
   take(bytes: number): Uint8Array {
     let best = -1
     for (let i = 0; i < this.free.length; i += 1) {
@@ -61,14 +62,14 @@ export class StagingMemory {
   }
 }
 
-/** Bytes that are copied in one turn. More would take milliseconds when the memory is new. */
+/** Bytes copied per turn of the event loop. More would take milliseconds in untouched memory. */
 const BYTES_PER_TURN = 256 * 1024
-/** This many pages of slots have about as many bytes. */
+/** This many pages of slots take about `BYTES_PER_TURN`. */
 const PAGES_PER_TURN = 3
 
 /**
- * Copies a memtable to memory that is shared with the flush's thread, a part in each turn of the
- * event loop. Of large cells that can be read from the log, copies only header and key.
+ * Copies a memtable to memory that is shared with the flush thread, a part in each turn of the
+ * event loop. If a large cell can be read from the log, only its header and key are copied.
  */
 export async function stageMemtable(
   mem: MemtableWithLog,

@@ -7,8 +7,9 @@ import type { TableSet } from '../versions/table-set'
 import type { Version } from '../versions/version'
 
 /**
- * A version of the tables, and memtables that receive no more cells. When one of these memtables is
- * flushed, the pin takes its tables instead. So a pin keeps files, but never memory.
+ * Keeps the store's cells of one moment readable: a version of the tables, plus memtables that
+ * receive no more cells. When such a memtable is flushed, the pin holds the new tables instead. So
+ * a pin keeps files alive, but never memory.
  */
 export class Pin implements StorePin {
   ended: CassioError | undefined
@@ -29,7 +30,7 @@ export class Pin implements StorePin {
     return this.memtables.length > 0
   }
 
-  /** Whether it keeps files that the store would have removed. */
+  /** Whether the pin keeps files that the store would otherwise have removed. */
   get keepsFiles(): boolean {
     const { tables, valueFiles } = this.tables.version
     const live = new Set(tables.map(({ table }) => table))
@@ -45,7 +46,7 @@ export class Pin implements StorePin {
     await this.scanner.scanPinned({ version, memtables, aboveMs }, range, visit)
   }
 
-  /** Called in the turn in which the store replaces a memtable by these tables. */
+  /** Called synchronously when the store replaces `mem` by the tables `infos`. */
   onFlushed(mem: MemtableWithLog, infos: readonly TableInfo[]): void {
     if (!this.hasMemtables) return
     invariant(this.memtables[0] === mem, 'memtables are flushed in order')

@@ -13,14 +13,15 @@ import { Pin } from './pin'
 const CHECK_EVERY_MS = 1_000
 
 /**
- * A store's holds and pins. A hold has these steps:
+ * Manages holds and pins, with which a backup reads the store as of one moment. A *hold* briefly
+ * pauses commits, and a *pin* keeps the cells of that moment readable. A hold has these steps:
  *
  * 1. Begin a new memtable. Pending batches still go to the old one, all later ones to the new one.
  * 2. Wait until the pending batches are visible. The old memtables never change again.
- * 3. Pin them and the tables, and commit nothing until the release. This takes constant time.
+ * 3. Pin the old memtables and the tables, in constant time. Commit nothing until the release.
  *
- * The flusher then writes the old memtables to tables as usual. It may not rewrite them, because
- * that would mix their cells with later ones.
+ * The flusher then writes the old memtables to tables as usual. It may not rewrite them into the
+ * new memtable, because that would mix their cells with later cells.
  *
  * Rejected: a snapshot by hard links, which seals the log and links its files while writes wait.
  * That took up to 950 ms on a busy machine, and the links outlive a crash.
@@ -59,7 +60,7 @@ export class Pins {
     })
   }
 
-  /** Called in the turn in which the store replaces a memtable by these tables. */
+  /** Called synchronously when the store replaces `mem` by the tables `infos`. */
   onFlushed(mem: MemtableWithLog, infos: readonly TableInfo[]): void {
     for (const pin of this.pins) pin.onFlushed(mem, infos)
   }
@@ -71,7 +72,7 @@ export class Pins {
     this.freeSpace()
   }
 
-  /** If the disk is low, ends the pins that keep files. The others cost no space. */
+  /** If disk space is low, ends the pins that keep obsolete files. Other pins cost no space. */
   freeSpace(): void {
     if (!this.parts.space.isLow) return
     for (const pin of this.pins) {
@@ -87,7 +88,7 @@ export class Pins {
     for (const pin of this.pins) pin.end(closed())
   }
 
-  /** Step 3. */
+  /** Step 3 of a hold: creates the pin. The hold ends by itself after `limitMs`. */
   private begin(limitMs: number, resume: () => void): StoreHold {
     const { memtables, tables, ports } = this.parts
     if (this.isClosed) throw closed()

@@ -5,9 +5,9 @@ import type { RangeBounds, RangeCursor } from './range-cursor'
 const NO_MEMORY: Buffer = Buffer.alloc(0)
 
 /**
- * The cursor over a memtable. It walks the partition's tree, which is only valid until the next
- * write, or a list of cells, which stays valid as long as the memtable is retained. Reused for many
- * reads. Pure.
+ * A cursor over a memtable. It walks either the partition's sorted tree, which is valid only until
+ * the next write, or its own list of cells, which stays valid as long as the memtable is retained.
+ * Reused for many reads. Pure.
  */
 export class MemtableRangeCursor implements RangeCursor {
   ended = true
@@ -26,7 +26,7 @@ export class MemtableRangeCursor implements RangeCursor {
 
   constructor(private readonly bounds: RangeBounds) {}
 
-  /** @param tree Has all slots of the partition. */
+  /** @param tree Must contain all slots of the partition. */
   openTree(memtable: Memtable, tree: SlotTree): void {
     const { lower, upper, reverse } = this.bounds
     this.memtable = memtable
@@ -34,7 +34,7 @@ export class MemtableRangeCursor implements RangeCursor {
     this.enterTree(reverse ? tree.lastBelow(upper) : tree.firstFrom(lower, 0, lower.length))
   }
 
-  /** Lists the wanted cells of a partition that has only a few, sorting them by insertion. */
+  /** For a partition with few cells: lists those that are in the range, by insertion sort. */
   openUnsorted(memtable: Memtable): void {
     const { bounds, buffers, offsets } = this
     let link = memtable.firstLink(bounds.partition)

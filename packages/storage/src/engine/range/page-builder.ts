@@ -12,7 +12,7 @@ import type { RangePage } from './short-range'
 
 const NO_MEMORY = Buffer.alloc(0)
 const BYTES_MIN = 4 * 1024
-/** Larger memory is not kept for the next page. */
+/** A buffer larger than this is not kept for the next page. */
 const KEPT_BYTES_MAX = 64 * 1024
 
 /** The size of a cell without its value. */
@@ -27,7 +27,7 @@ export class PageBuilder implements RangePage {
   count = 0
   skipped = 0
   isComplete = false
-  /** The offset of the cell with the last key. A skipped one lies after `bytes`. */
+  /** The offset of the cell with the last key. If that cell was skipped, it lies after `bytes`. */
   private lastAt = -1
 
   add(cell: Buffer, at: number): void {

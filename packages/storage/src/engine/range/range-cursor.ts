@@ -11,7 +11,7 @@ export class RangeBounds {
   lower: Buffer = BELOW_ALL
   upper: Buffer = ABOVE_ALL
   reverse = false
-  /** The length of the prefix that all keys of the range share; -1 until it is needed. */
+  /** The length of the prefix that all keys of the range share; -1 until it is computed. */
   private shared = -1
 
   set(
@@ -27,7 +27,7 @@ export class RangeBounds {
     this.shared = -1
   }
 
-  /** Copies the keys, which belong to the caller. */
+  /** Copies the bounds, whose buffers belong to the caller, so that they outlive the call. */
   detach(): void {
     this.lower = Buffer.from(this.lower)
     if (this.upper !== ABOVE_ALL) this.upper = Buffer.from(this.upper)
@@ -74,20 +74,20 @@ function compareKey(cell: Buffer, at: number, key: Buffer): number {
   return compareBytes(cell, from, from + cellKeyLength(cell, at), key, 0, key.length)
 }
 
-/** Walks over the cells that a memtable or a run has in a short range, in its direction. */
+/** Walks over the cells of one memtable or run within a short range, in the range's direction. */
 export interface RangeCursor {
   /** Whether there is no further cell. Known once `settle` has returned true. */
   readonly ended: boolean
   /** The current cell lies at `buffer[at]`. */
   readonly buffer: Buffer
   readonly at: number
-  /** Whether the cursor cannot go beyond this cell, although more may follow. */
+  /** Whether this is the last cell that the cursor can return, although the range may have more. */
   readonly isAtHorizon: boolean
   /** Leaves the current cell. Call `settle` next. */
   advance(): void
   /**
-   * Finds the current cell, unless the cursor is there already.
-   * @returns false when something must be loaded first.
+   * Moves to the current cell, unless the cursor is there already.
+   * @returns false when a block or an index must be loaded first.
    * @throws CassioError CASSIO_CORRUPT.
    */
   settle(): boolean

@@ -22,19 +22,20 @@ const LOAD_BYTES_MIN = 4 * 1024
  *
  * 1. Let all cursors find their current cells.
  * 2. Choose the first key in the range's direction, and the newest of its cells.
- * 3. Skip that cell, or copy it to the page, from its value file if it is a reference.
+ * 3. Skip that cell, or copy it to the page (from its value file, if the cell is a reference).
  * 4. Stop if the page is full. Otherwise advance the cursors that had the key.
  *
- * Steps 1 and 3 may need a load, after which `step` begins again with step 1. A full page does not
- * advance, so it reads no block beyond its last cell. Few cursors have cells in a short range, so
- * step 2 compares them all; `MergeIterator` keeps an order instead, but only runs forwards.
+ * Steps 1 and 3 may need a load from disk, after which `step` begins again with step 1. The cursors
+ * do not advance once the page is full, so no block beyond its last cell is read. Few cursors have
+ * cells in a short range, so step 2 simply compares them all. (`MergeIterator` keeps its cursors
+ * sorted instead, but only runs forwards.)
  *
- * Reused for many reads: one that needs no load allocates no cursor and no page.
+ * The object is reused, so a read that needs no load allocates no cursor and no page.
  */
 export class RangeMerge {
   readonly page = new PageBuilder()
   readonly bounds = new RangeBounds()
-  /** After a step without an end: what must be loaded, and about how many bytes that reads. */
+  /** Set when `step` returns false: what must be loaded, and about how many bytes that reads. */
   source: Loadable | undefined
   wantedBytes = 0
   private cellsMax = 0
@@ -70,7 +71,7 @@ export class RangeMerge {
     this.keysOnly = range.keysOnly === true
   }
 
-  /** Opens the cursors. Each memtable has a complete order of the partition, or few slots in it. */
+  /** Opens the cursors. In each memtable the partition must be fully sorted, or have few slots. */
   open(memtables: readonly MemtableWithLog[], version: Version): void {
     const { bounds, inMemory, inTables } = this
     const { partition } = bounds
@@ -126,11 +127,12 @@ export class RangeMerge {
   }
 
   /**
-   * Keeps the snapshot for later turns. Call it in the turn of `open`; later calls do nothing.
+   * Keeps the read's view of the store valid for later turns of the event loop. Call this in the
+   * same turn as `open`; later calls do nothing.
    *
-   * Tables never change, so retaining the version is enough for them. Each memtable lists as many
-   * cells as could fill the page alone. If the merge gets to the last of these and the page is not
-   * full, because tables had newer cells, the page ends there.
+   * Tables never change, so retaining the version is enough for them. Each memtable cursor lists as
+   * many cells as could fill the page alone. If the merge reaches the end of such a list and the
+   * page is not full, because tables had newer cells, the page ends there.
    */
   detach(memtables: readonly MemtableWithLog[]): void {
     if (this.retained !== undefined) return
@@ -174,7 +176,7 @@ export class RangeMerge {
     this.count += 1
   }
 
-  /** Removes the cursors that have ended. @returns false when one of the others needs a load. */
+  /** Removes the cursors that have ended. @returns false when a cursor needs a load. */
   private settle(): boolean {
     const { cursors } = this
     for (let i = this.count - 1; i >= 0; i -= 1) {
@@ -187,7 +189,7 @@ export class RangeMerge {
     return true
   }
 
-  /** Moves the cursors with the next key to the front. @returns the one with the newest cell. */
+  /** Moves the cursors with the next key to the front. Returns the cursor with the newest cell. */
   private choose(): RangeCursor {
     const { bounds, cursors, count } = this
     let newest = cursors[0]!

@@ -9,14 +9,13 @@ import type { TableSet } from '../versions/table-set'
 import { RangeMerge } from './range-merge'
 import type { RangeSink, ShortRange } from './short-range'
 
-/** At most this many merges are kept for reuse. */
+/** At most this many `RangeMerge` objects are kept for reuse. */
 const POOL_MAX = 16
-/** One read loads this much on the event loop in a turn: 64 blocks, or half a millisecond. */
+/** The most that one read loads synchronously per turn: 64 blocks, or half a millisecond. */
 const IN_PLACE_BYTES_MAX = 256 * 1024
-/** A new read sorts only this many slots while others wait for that, so that turns stay short. */
+/** A new read sorts only this many slots if other reads wait in `sorting`, to keep turns short. */
 const SORTED_BESIDE_OTHERS = 16
 
-/** The parts of the store that a `RangeReader` uses. */
 export interface RangeReaderParts {
   readonly ports: { readonly timers: Timers; readonly clock: Clock }
   readonly tables: TableSet
@@ -34,11 +33,12 @@ interface WaitingRead {
 /**
  * Reads short ranges:
  *
- * 1. Add the partition's new slots to its order in each memtable. Usually there are few or none.
- *    The first read of a large partition waits in `sorting` for some turns.
- * 2. Open a `RangeMerge` over the memtables and the current version. This is the snapshot.
- * 3. Fill the page from memory, and from files while the event loop can read them quickly.
- * 4. If a thread must read, detach the merge from later changes, and continue after each load.
+ * 1. Bring the partition's sorted order up to date in each memtable. Usually few or no slots are
+ *    new. The first read of a large partition waits in `sorting` for some turns of the event loop.
+ * 2. Open a `RangeMerge` over the memtables and the current tables. This is the read's snapshot.
+ * 3. Fill the page from memory, and with synchronous file reads as long as these are quick.
+ * 4. If an asynchronous read is needed, detach the merge from later changes, and continue after
+ *    each load.
  *
  * Starting again after each load would need no snapshot, but might never end: a small cache cannot
  * hold all blocks of a page.
@@ -132,8 +132,8 @@ export class RangeReader {
   }
 
   /**
-   * One turn of sorting for all waiting reads. It also sorts as many slots as were written since
-   * the last turn, so that writers cannot outrun it.
+   * One turn of sorting for all waiting reads. Its quota grows by the number of writes since the
+   * last turn, so that writers cannot outrun the sorting.
    */
   private readonly sortSome = (): void => {
     const { sorting } = this
@@ -180,9 +180,9 @@ export class RangeReader {
   }
 
   /**
-   * Fills the page as far as the event loop can. After a failed read a thread tries again, and
-   * reports the error.
-   * @returns whether the page is full.
+   * Fills the page as far as quick synchronous reads allow. If such a read fails, the asynchronous
+   * load tries again and reports the error.
+   * @returns whether the page is finished.
    */
   private stepInPlace(merge: RangeMerge): boolean {
     const { inlineReads } = this

@@ -19,15 +19,15 @@ const Stage = Object.freeze({
   advance: 2,
   /** Go on to the next block, if the range reaches into it. */
   leaveBlock: 3,
-  /** Nothing: it is at a wanted cell, or has ended. */
+  /** Nothing: the cursor is at a wanted cell, or has ended. */
   settled: 4,
 })
 type Stage = (typeof Stage)[keyof typeof Stage]
 
 /**
- * The cursor over a run. It reads blocks where they lie in the cache, and only those that may have
- * keys of the range: another block may be cold, or damaged in a partition that was dropped since.
- * The caller keeps the run's version in use. Reused for many reads.
+ * A cursor over a run. It reads blocks in place in the cache. It opens only blocks that may have
+ * keys of the range: any other block may be uncached, or damaged in a partition that was dropped
+ * since. The caller must retain the run's version. Reused for many reads.
  */
 export class RunRangeCursor implements RangeCursor {
   ended = true
@@ -37,7 +37,7 @@ export class RunRangeCursor implements RangeCursor {
   private stage: Stage = Stage.settled
   private tables = NO_TABLES
   private tableNumber = 0
-  /** The table's cells of the partition up to this key were merged elsewhere, and do not count. */
+  /** In this table and partition, cells up to this key were merged elsewhere and do not count. */
   private floor: Buffer | undefined = undefined
   private block = 0
   private readonly reader = new BlockReader()
@@ -55,7 +55,7 @@ export class RunRangeCursor implements RangeCursor {
     return this.tables[this.tableNumber]!.table
   }
 
-  /** Chooses the first table, without reading any. Ends if no table overlaps the range. */
+  /** Chooses the first table, without any I/O. The cursor ends if no table overlaps the range. */
   open(run: SortedRun): void {
     const { partition, lower, upper, reverse } = this.bounds
     const key = reverse ? upper : lower
@@ -140,7 +140,7 @@ export class RunRangeCursor implements RangeCursor {
     const { partition, lower, upper, reverse } = this.bounds
     const isFirst = this.stage === Stage.findBlock
     const key = isFirst === reverse ? upper : this.beginsAtFloor() ? this.floor! : lower
-    // This is the block in which the range begins, or the one in which it ends.
+    // For `isFirst`, the block in which the range begins; otherwise the block in which it ends.
     const block = this.table.findBlock(partition, key, 0, key.length)
     if (block < 0) return false
     if (isFirst) {
@@ -177,7 +177,7 @@ export class RunRangeCursor implements RangeCursor {
     return reader.seekFrom(partition, lower)
   }
 
-  /** @param hasMoved Whether the reader is at the next cell; otherwise its block has none. */
+  /** @param hasMoved Whether the reader is at a new cell; false if its block has no more cells. */
   private arrive(hasMoved: boolean): void {
     if (!hasMoved) {
       this.isBorrowed = false

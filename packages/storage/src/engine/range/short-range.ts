@@ -15,9 +15,9 @@ export interface ShortRange {
   readonly upper?: Buffer | undefined
   /** Whether the page begins with the highest key. Default false. */
   readonly reverse?: boolean | undefined
-  /** The most cells, 1 or more. */
+  /** The maximum number of cells, 1 or more. */
   readonly cellsMax: number
-  /** The most bytes of cells. The first cell may have any size. */
+  /** The maximum total size of the cells. The first cell is returned whatever its size. */
   readonly bytesMax: number
   /** Whether tombstones and expired cells are returned too. Default false: they are skipped. */
   readonly withTombstones?: boolean | undefined
@@ -34,8 +34,7 @@ export interface RangePage {
   /** The number of tombstones and expired cells that were left out. */
   readonly skipped: number
   /**
-   * Whether the range has no further cells. Otherwise it may have some, even if the page is below
-   * its limits or empty.
+   * Whether the range has no further cells. If false, more may follow, even if this page is empty.
    */
   readonly isComplete: boolean
   /**

@@ -8,23 +8,14 @@ import {
 } from '@cassiopeia/protocol'
 import { sameBytes } from '../../memtable/key-bytes'
 
-/** The cache has as many slots as cells of this size would fill it. */
+/** The cache has about one slot for each `USUAL_CELL_BYTES` of its memory. */
 const USUAL_CELL_BYTES = 128
-/**
- * Cells larger than this share of the cache are not cached, because one would evict too many
- * others.
- */
+/** Cells larger than this share of the cache are not cached: they would evict too many others. */
 const CELL_SHARE_MAX = 1 / 64
-/**
- * The number of slots that a key can use. With a single slot, a third of the keys would evict each
- * other.
- */
+/** The number of slots that a key can use. With only one, a third of the keys would collide. */
 const WAYS = 4
 const NONE = 0
-/**
- * The cache starts with this size. Each time it is full, it is emptied and gets `GROWTH` times as
- * much memory.
- */
+/** The cache's initial size. Each time it is full, it is emptied and grows by a factor `GROWTH`. */
 const BYTES_FIRST = 64 * 1024
 const GROWTH = 4
 
@@ -32,12 +23,12 @@ const GROWTH = 4
  * Caches single cells that reads have found in tables, so that the next read of the key searches no
  * table. Once the cache is full, a cell is added when its key is read for the second time.
  *
- * Invariant: a cached cell is the newest version in any table. Tables get new versions only from
- * memtables. So `forget` is called when a memtable gets a key that it lacked, and a key is never
- * cached while a memtable has it. Reads search the memtables first. Only plain values are cached,
- * because merges may remove tombstones and expired cells.
+ * Invariant: a cached cell is its key's newest version in any table. Tables get new versions only
+ * from memtables. So `forget` is called when a memtable gets a key that it lacked, and `add` is
+ * never called for a key that a memtable has. Reads search the memtables first. Tombstones and
+ * cells with an expiry are not cached, because merges may remove them.
  *
- * The cells lie in a ring, in which new ones overwrite the oldest. Pure.
+ * The cells lie in a ring buffer, in which new cells overwrite the oldest. Pure.
  */
 export class CellCache {
   hits = 0
@@ -51,11 +42,11 @@ export class CellCache {
   private addresses = new Float64Array(0)
   /** The low bits of the hashes of keys that were read once. */
   private asked = new Uint32Array(0)
-  /** Bytes written to the ring so far, including gaps at its end. */
+  /** Bytes written to the ring so far, including the gaps skipped when it wraps around. */
   private written = 0
-  /** Dropped partitions: their cells before this address do not count. */
+  /** For each dropped partition, the address below which its cached cells are invalid. */
   private dropped: Map<number, number> | undefined
-  /** The last of those addresses. */
+  /** The highest address in `dropped`. */
   private droppedTo = 0
   /** Current memory for cells and slots. */
   private size = 0
@@ -80,10 +71,7 @@ export class CellCache {
     return Math.min(this.written, this.buffer.length) + this.slotBytes
   }
 
-  /**
-   * @returns the offset of the key's cell in `memory`, valid until the next `add`; -1 when it is
-   *   not cached.
-   */
+  /** @returns the offset of the key's cell in `memory`, valid until the next `add`; else -1. */
   find(hash: number, partition: number, key: Buffer, from: number, to: number): number {
     if (this.written === 0) return -1
     const slot = this.slotOf(hash >>> 0)
@@ -124,10 +112,7 @@ export class CellCache {
     if (isPaused && this.size > 0) this.allocate(0, 0)
   }
 
-  /**
-   * Adds a copy of a key's newest cell in tables, unless the cache is full and the key was read for
-   * the first time.
-   */
+  /** Adds a copy of a key's newest cell in tables. A full cache adds it only on a second read. */
   add(hash: number, cell: Buffer, at: number): void {
     const size = cellSize(cell, at)
     if (!this.mayTake(cell, at, size)) return
@@ -222,8 +207,8 @@ export class CellCache {
   }
 
   /**
-   * Empties the cache and gives it `bytes` of memory. It starts small, so that a store with few
-   * reads uses little.
+   * Empties the cache and gives it `bytes` of memory. The cache starts small, so that a store with
+   * few reads uses little memory.
    *
    * @returns false if `onGrown` has paused the cache.
    */

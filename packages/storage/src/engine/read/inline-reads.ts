@@ -1,36 +1,36 @@
 import type { Clock, Usage } from '@cassiopeia/env'
 
 /**
- * While reads take longer than this on average, threads do them. A read from the system's cache
- * takes 2 to 5 µs, one from a solid-state disk 50 µs or more.
+ * While reads take longer than this on average, they are done asynchronously. A read from the page
+ * cache takes 2 to 5 µs, a read from an SSD 50 µs or more.
  */
 const USUAL_MS_MAX = 0.04
 /**
- * A read counts as taking at most this long. So the average is not spoiled by one read that was
- * slow because, for instance, the process was not scheduled.
+ * A read counts as taking at most this long, so that one outlier (for instance, because the process
+ * was not scheduled) does not spoil the average.
  */
 const COUNTED_MS_MAX = 0.4
-/** A single read that blocks the event loop for this long is enough to switch to threads. */
+/** One read that blocks the event loop this long is enough to switch to asynchronous reads. */
 const LONG_MS = 5
 /**
- * This many long reads in a row show a slow disk even if the system counts no reads from it, as on
- * some network file systems. A busy processor does not interrupt each of them for that long.
+ * This many reads in a row of at least `UNCOUNTED_MS` mean a slow disk, even if the system counts
+ * no disk reads, as on some network file systems. A busy processor would not delay all of them.
  */
 const UNCOUNTED_READS = 3
 const UNCOUNTED_MS = 20
 const WEIGHT = 1 / 16
 const COPIED_BYTES_PER_MS = 1_000_000
-/** After this time reads are tried again: other threads may have filled the system's cache. */
+/** Synchronous reads are tried again after this time: the page cache may be warm by then. */
 const RETRY_MS = 1_000
 
 /**
- * Decides whether the event loop reads blocks itself. It does while such reads usually take less
- * time than passing them to another thread. A slow read only counts if the system has read from the
- * disk since the last one. Otherwise the processor was busy, and another thread would make that
- * worse.
+ * Decides whether blocks are read synchronously on the event loop. They are as long as such reads
+ * usually take less time than handing them to another thread. A slow read counts only if the system
+ * has really read from the disk since the previous slow read. Otherwise the processor was busy, and
+ * another thread would make that worse.
  *
  * Node.js cannot ask whether a read would block, so the only way to measure a quick disk is to try.
- * A slow one is not tried again until the reads of threads have become quick: see `DiskPace`.
+ * A slow disk is not tried again until asynchronous reads have become quick: see `DiskPace`.
  */
 export class InlineReads {
   private usualMs = 0
@@ -51,7 +51,7 @@ export class InlineReads {
     return this.usualMs <= USUAL_MS_MAX || this.clock.monotonicMs() >= this.notBeforeMs
   }
 
-  /** Runs a read on the event loop and measures it. @param bytes As in `noteRead`. */
+  /** Runs a synchronous read and measures it. See `noteRead` for `bytes`. */
   time(read: () => void, bytes = 0): void {
     const startedMs = this.clock.monotonicMs()
     read()
@@ -60,7 +60,8 @@ export class InlineReads {
 
   /**
    * @param startedMs Monotonic time at which the read began.
-   * @param bytes Its size if that may exceed a block: the time for copying it is not counted.
+   * @param bytes The size of the read, if it may exceed a block. The time to copy that many bytes
+   * is not counted.
    */
   noteRead(startedMs: number, bytes = 0): void {
     const nowMs = this.clock.monotonicMs()

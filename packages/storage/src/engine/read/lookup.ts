@@ -7,7 +7,6 @@ import type { ValueFile } from '../versions/value-files'
 import type { Version } from '../versions/version'
 import type { CellCache } from './cell-cache'
 
-/** The result of one step of a lookup. */
 export const Step = Object.freeze({
   /** `best` is the newest cell; undefined when the key has none. */
   done: 0,
@@ -18,7 +17,7 @@ export const Step = Object.freeze({
 })
 export type Step = (typeof Step)[keyof typeof Step]
 
-/** Something that can load the data that a lookup lacks: a table or a value file. */
+/** A table or a value file, which can load the data that a lookup lacks. */
 export interface Loadable {
   load(waiter: LoadWaiter): void
   loadSync(): void
@@ -29,7 +28,7 @@ const NO_SLOT = -1
 
 /**
  * Searches for the newest cell of one key, in memory and in tables. The newest stamp wins wherever
- * it is found, so tables that cannot have a newer one are skipped. Reused for many searches.
+ * it is found, so tables that cannot have a newer stamp are skipped. Reused for many searches.
  */
 export class Lookup {
   best: Buffer | undefined
@@ -68,7 +67,6 @@ export class Lookup {
     this.values = undefined
   }
 
-  /** Searches a memtable. */
   lookIn({ memtable }: MemtableWithLog): void {
     const slot = memtable.find(this.hash, this.key, this.from, this.to)
     if (slot !== NO_SLOT) this.offer(memtable.cellOf(slot), memtable.offsetOf(slot))
@@ -78,7 +76,7 @@ export class Lookup {
   lookInCache(cells: CellCache): boolean {
     const at = cells.find(this.hash, this.partition, this.key, this.from, this.to)
     if (at < 0) return false
-    // A merge may have moved the value to another file.
+    // A cached reference is stale if a merge has since moved the value to another file.
     const { memory } = cells
     const { valueFiles } = this.version
     if (isReference(memory, at) && !valueFiles.has(locationOf(memory, at).file)) return false
@@ -89,8 +87,7 @@ export class Lookup {
   }
 
   /**
-   * Adds the key's newest cell in tables to the cache. If that is a reference, adds the reference,
-   * not the value.
+   * Caches the key's newest cell in tables. For a reference, caches the reference, not the value.
    */
   addToCache(cells: CellCache): void {
     if (this.values !== undefined) cells.add(this.hash, this.scratch, 0)
@@ -104,7 +101,7 @@ export class Lookup {
     this.bestAt = at
   }
 
-  /** Searches the next tables. */
+  /** Searches the remaining runs, until the lookup is done, needs a load or meets damage. */
   step(): Step {
     const { runs } = this.version
     for (; this.nextRun < runs.length; this.nextRun += 1) {
@@ -161,10 +158,7 @@ export class Lookup {
     return { table: number, value: { table: number, at, bytes, what, partition } }
   }
 
-  /**
-   * Copies the key and the best cell, so that the search can continue after the caller has
-   * returned.
-   */
+  /** Copies the key and the best cell, so the search can go on after the caller has returned. */
   detach(): void {
     if (this.best !== undefined) this.copyBest(this.best, this.bestAt)
     const length = this.to - this.from
@@ -199,7 +193,7 @@ export class Lookup {
     this.copyBest(block, at)
   }
 
-  /** Copies the best cell. */
+  /** Copies the best cell to `scratch`. */
   private copyBest(cell: Buffer, at: number): void {
     if (cell === this.scratch) return
     const size = cellSize(cell, at)

@@ -9,16 +9,16 @@ import { Lookup, Step } from './lookup'
 
 /** At most this many ended lookups are kept for reuse. */
 const POOL_MAX = 1_024
-/** Larger values are read by a thread. This much takes about 50 µs from the system's cache. */
+/** Larger values are read asynchronously. This much takes about 50 µs from the page cache. */
 const IN_PLACE_BYTES_MAX = 256 * 1024
 
 /**
- * The disk is behind if more lookups than this wait, and the oldest has waited for `BEHIND_MS`. A
- * disk that takes 50 ms serves about this many in a second.
+ * The disk counts as behind if more lookups than this wait, and the oldest has waited for
+ * `BEHIND_MS`. A disk with 50 ms latency serves about this many lookups in a second.
  */
 const BEHIND_LOOKUPS = 1_024
 const BEHIND_MS = 500
-/** It is also behind with this many, however short their wait has been. */
+/** With this many waiting lookups the disk is behind, however short their wait has been. */
 const WAITING_MAX = 16_384
 
 /** A lookup that waits until a file was read. */
@@ -48,8 +48,8 @@ class WaitingLookup {
  * 3. If no memtable has the key, search the cache of single cells.
  * 4. Search the tables, newest stamps first, and skip those that cannot have a newer stamp.
  *
- * It answers before `read` returns when everything is in memory or can be read quickly, otherwise
- * later.
+ * The sink is called before `read` returns if everything is in memory or can be read quickly.
+ * Otherwise it is called later.
  */
 export class Reader {
   /** Lookups that wait for the disk, the oldest first. */
@@ -60,7 +60,7 @@ export class Reader {
 
   /**
    * @param memtables Oldest first; the caller changes the list as memtables come and go.
-   * @param cells The committer removes every key that is written.
+   * @param cells The cell cache. The committer removes from it every key that is written.
    * @param inlineReads Decides whether `read` reads files on the event loop.
    */
   constructor(
@@ -160,10 +160,7 @@ export class Reader {
     }
   }
 
-  /**
-   * Milliseconds of the newest stamp outside `mem`. Cells with later stamps are the newest
-   * of their keys.
-   */
+  /** The time of the newest stamp outside `mem`. A later cell is the newest of its key. */
   newestMsOutside(mem: MemtableWithLog): number {
     let newest = this.tables.version.maxStampMs
     for (const other of this.memtables) {
@@ -200,9 +197,9 @@ export class Reader {
   }
 
   /**
-   * Continues a lookup without other threads. If no memtable has the key, the cell cache may have
-   * it. Cells are added to the cache only here, because nothing can have been written since the
-   * memtables were searched.
+   * Continues a lookup synchronously. If no memtable has the key, the cell cache may have it. Cells
+   * are added to the cache only here, where nothing can have been written since the memtables were
+   * searched.
    *
    * @returns whether the lookup has ended.
    */
@@ -217,7 +214,8 @@ export class Reader {
 
   /**
    * Continues a lookup.
-   * @returns whether it has ended successfully. Otherwise the sink is called now or later.
+   * @returns true if it has succeeded, and the caller must answer. Otherwise this reader calls the
+   * sink, now or later.
    */
   private finishOrWait(lookup: Lookup, sink: ReadSink, token: number): boolean {
     const step = this.stepInPlace(lookup)
@@ -234,8 +232,8 @@ export class Reader {
   }
 
   /**
-   * Searches the tables, and reads from them on the event loop while that is quick. After a failed
-   * read a thread tries again, and reports the error.
+   * Searches the tables, with synchronous reads as long as these are quick. If such a read fails,
+   * the asynchronous load tries again and reports the error.
    */
   private stepInPlace(lookup: Lookup): Step {
     let step = lookup.step()
@@ -265,7 +263,7 @@ export class Reader {
     return new CassioError('CASSIO_CORRUPT', message)
   }
 
-  /** Turns the lookup into a waiting one. The next read uses another object. */
+  /** Hands the lookup to a `WaitingLookup`. The next read uses another `Lookup` object. */
   private detach(lookup: Lookup): WaitingLookup {
     lookup.detach()
     lookup.version.retain()

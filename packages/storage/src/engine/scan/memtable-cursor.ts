@@ -13,23 +13,23 @@ import type { SkippingCursor } from '../../merge/cell-cursor'
 import type { ScanSpan } from './scan-span'
 
 const NOTHING: Buffer = Buffer.alloc(0)
-/** The order of a partition with more slots than this is kept for later scans. */
+/** For a partition with more slots than this, the sorted order is kept for later scans. */
 const SMALL_PARTITION = 512
-/** Adding a slot to an order takes as long as visiting this many. */
+/** Sorting one slot into a partition's order takes as long as visiting this many slots. */
 const SORTED_COST = 4
 /** Slots that a scan may visit in one turn of the event loop: about a millisecond. */
 const TURN_SLOTS = 8_192
 
 /**
- * Walks over the newest cells of a span in a memtable. The memtable may receive cells meanwhile:
- * the cursor visits those that a partition has when the cursor reaches it.
+ * Walks over a memtable's cells within a `ScanSpan`. The memtable may receive cells meanwhile: in
+ * each partition, the cursor visits the cells that exist when it reaches that partition.
  */
 export class MemtableCursor implements SkippingCursor {
   ended = true
   buffer: Buffer = NOTHING
   at = 0
   partition = 0
-  /** The order of the current partition, and its size when `entry` was found. */
+  /** The sorted slots of the current partition, and their number when `entry` was found. */
   private tree: SlotTree | undefined
   private treeSize = 0
   /** The sorted slots of a partition without a tree. */
@@ -40,7 +40,7 @@ export class MemtableCursor implements SkippingCursor {
   private goal = 0
   private goalKey = NOTHING
   private visited = 0
-  /** The order that was just updated. */
+  /** The order that `sort` has just updated. `open` uses it without sorting again. */
   private sorted: SortedSlots | undefined
 
   /** @param orders Sorted slots of the memtable's large partitions, shared by all scans. */
@@ -79,7 +79,7 @@ export class MemtableCursor implements SkippingCursor {
     this.tree = undefined
   }
 
-  /** Sorts the slots that exist now. Does not wait for later ones. */
+  /** Sorts the slots that exist now. Does not wait for slots that are added later. */
   private async sort(order: SortedSlots): Promise<void> {
     const newest = this.memtable.firstLink(this.goal)
     // Another scan may be sorting already, but only the slots that existed when it began.
@@ -170,9 +170,9 @@ export class MemtableCursor implements SkippingCursor {
   }
 
   /**
-   * Sorts the slots of a small partition that are in the span; undefined when it has too many
-   * slots. If the scan wants only some keys, more such scans are likely to follow, so the order of
-   * far smaller partitions is worth keeping.
+   * Sorts the slots of a small partition that are in the span. Returns undefined if the partition
+   * is large enough for a kept order. That threshold is far lower for a scan with key bounds,
+   * because more such scans are likely to follow.
    */
   private sortSmall(partition: number, from: Buffer): number[] | undefined {
     const { memtable } = this

@@ -7,17 +7,18 @@ import { SortedRun } from '../versions/version'
 import type { ScanSpan } from './scan-span'
 
 /**
- * A scan for a range of keys must search a table in every partition. That costs as much as reading
- * this many cells. A table gets a prefix filter once such scans have cost as much as building one.
+ * A scan for a range of keys must search a table in every partition, which costs as much as reading
+ * this many cells. A table gets a prefix filter once such scans have cost as much as building it.
  */
 const CELLS_PER_SCAN = 40_000
-/** Cells that are read in one go, about a millisecond, and the pause after that. */
+/** Building a filter reads this many cells at a time (about 1 ms), with a pause in between. */
 const STEP_CELLS = 2_000
 const PAUSE_MS = 3
 
 /**
- * Excludes tables of format 1 that have no keys in a range. Otherwise a scan searches each of
- * thousands of partitions, even when it finds nothing. Format 2 has outlines instead.
+ * Builds prefix filters for tables of format 1, and uses them to skip tables that have no keys in a
+ * range. Otherwise a scan searches each of thousands of partitions, even when it finds nothing.
+ * Tables of format 2 have such filters built in (`table/filters/outline`).
  */
 export class PrefixFilters {
   private readonly scans = new WeakMap<Table, number>()
@@ -29,10 +30,7 @@ export class PrefixFilters {
     private readonly check: () => void,
   ) {}
 
-  /**
-   * @returns the run with only those tables that may have keys of the span; undefined when there
-   *   are none.
-   */
+  /** The run with only the tables that may have keys of the span; undefined if there are none. */
   narrow(run: SortedRun, span: ScanSpan): SortedRun | undefined {
     if (!span.isBounded) return run
     const { lower, upper } = span
@@ -51,7 +49,7 @@ export class PrefixFilters {
     this.scans.set(table, scans)
     if (this.isMaking || scans * CELLS_PER_SCAN < table.info.cells) return
     if (!table.hasRoomForPrefixFilter()) return
-    // If the cache drops the filter, scans must pay for the next one again.
+    // Reset the count: if the cache evicts the filter, scans must justify the next one anew.
     this.scans.delete(table)
     this.isMaking = true
     void this.make(table).finally(() => {

@@ -14,12 +14,9 @@ import type { ScanSpan } from './scan-span'
 import type { TimeSlice } from './time-slice'
 
 const NO_MEMORY: Buffer = Buffer.alloc(0)
-/** The most to read at a time. This much takes about 20 µs from the system's cache. */
+/** The most to read at a time. This much takes about 20 µs from the page cache. */
 const READ_AHEAD_BYTES_MAX = 64 * 1024
-/**
- * When the next block that a scan seeks is at most this many blocks ahead, all blocks in between
- * are read too, in one go.
- */
+/** If a seek skips at most this many blocks, the cursor reads ahead instead of block by block. */
 const HOP_BLOCKS_MAX = 16
 /** The cost of reading a block, in cells visited. */
 const READ_WORK = 10
@@ -27,15 +24,15 @@ const READ_WORK = 10
 const INFLATED_BYTES_PER_WORK = 256
 
 /**
- * Walks over the cells of a span in the tables of a run. It uses the store's cache for indexes, and
- * for blocks that it seeks. Consecutive blocks are read ahead without the cache, so that a long
- * scan does not evict everything else.
+ * Walks over the cells of a `ScanSpan` in the tables of a run. It uses the store's cache for
+ * indexes, and for blocks that it seeks. Consecutive blocks are read ahead without the cache, so
+ * that a long scan does not evict everything else.
  *
- * To find the next cell, it repeats these steps until a cell is in the span or something must be
- * loaded:
+ * The *goal* is the position at which the next cell is sought. The cursor repeats these steps until
+ * a cell is in the span or something must be loaded:
  *
- * 1. Choose the table, and skip partitions that are hidden there, or that have no keys of the span
- *    according to its outlines.
+ * 1. Choose the table. Skip partitions that were dropped from it, or that have no keys of the span
+ *    according to its outlines (Bloom filters of key prefixes).
  * 2. Find the block with the goal, by the table's index.
  * 3. Open the block, from the read-ahead memory, the cache or the file.
  * 4. Seek the goal in the block.
@@ -56,24 +53,24 @@ export class RunCursor implements SkippingCursor {
    */
   private floor: Position | undefined
   private readonly indexes: ScanIndex
-  /** Set when the search has stopped because blocks must be read ahead: the index for them. */
+  /** If the search has stopped for an asynchronous read-ahead: the index of the blocks to read. */
   private aheadBy: BlockIndex | undefined
   /** The current block; -1 until the index was searched. */
   private block = -1
-  /** The block in `reader`; -1 when that has none of this table. */
+  /** The block that is open in `reader`; -1 if no block of this table is open. */
   private openedBlock = -1
   /** Whether `reader` refers to the cache's memory, which other reads may overwrite. */
   private isBorrowed = false
-  /** Whether the cursor moves from block to block, and will need the next ones too. */
+  /** Whether the cursor is reading sequentially, and so will need the following blocks too. */
   private walks = false
-  /** The last block that was sought; -1: none of this table. */
+  /** The last block of this table that a seek has opened; -1 if there is none. */
   private soughtBlock = -1
   /** The cursor looks for the first cell at or above this position. */
   private goal = 0
   private goalKey = NO_MEMORY
   /** Whether the goal must still be sought in `block`. */
   private seeks = true
-  /** The partition in which the lower bound was passed. */
+  /** The partition in which the cursor has already passed the span's lower bound. */
   private entered = -1
   /** The blocks in the read-ahead memory: from `chunkFrom` to below `chunkTo`. */
   private chunk = NO_MEMORY
@@ -164,9 +161,9 @@ export class RunCursor implements SkippingCursor {
   }
 
   /**
-   * Lets tables load what the search lacks. The search goes on as soon as a piece is loaded,
-   * because other reads may evict it.
-   * @returns whether the cursor has arrived.
+   * Loads what the search lacks, asynchronously. The search resumes in the load's callback, before
+   * other reads can evict the loaded piece.
+   * @returns whether the cursor has reached a wanted cell or the end.
    */
   private loadPieces(): Promise<boolean> {
     return new Promise((resolve, reject) => {
@@ -195,7 +192,7 @@ export class RunCursor implements SkippingCursor {
     }
   }
 
-  /** Moves to the block after the damage. All its cells are above the goal. @throws `error`. */
+  /** Moves to the first block after the damage, or rethrows `error` if it may not be skipped. */
   private skipDamage(error: unknown): void {
     if (this.isSkipped?.(error) !== true) throw error
     this.block = this.indexes.blockAfterDamage(this.block, this.goal, this.goalKey)
@@ -218,7 +215,7 @@ export class RunCursor implements SkippingCursor {
         if (index === undefined) {
           if (!this.loadInPlace()) return false
         } else if (!this.openBlock(index)) return false
-        // All later cells are above the goal.
+        // If the block has no cell from the goal on, all cells of later blocks are above the goal.
         else if (this.seeks && !this.reader.seekFrom(this.goal, this.goalKey)) this.enterNextBlock()
         else if (this.isWanted()) return true
       }
@@ -227,7 +224,7 @@ export class RunCursor implements SkippingCursor {
   }
 
   /**
-   * Finds the block with the goal, or a later goal if this one's partition has nothing to offer.
+   * Finds the block with the goal. If the goal's partition has no wanted cells, advances the goal.
    * @returns false when something must be loaded first.
    */
   private findGoal(): boolean {
@@ -247,7 +244,7 @@ export class RunCursor implements SkippingCursor {
     return outlined !== Outlined.maybe || this.block >= 0
   }
 
-  /** Loads what the table lacks on the event loop. @returns false when that is not quick now. */
+  /** Loads what the table lacks, synchronously. @returns false if such reads are slow now. */
   private loadInPlace(): boolean {
     if (!this.inlineReads.isQuick) return false
     // The load may evict the open block, and the next goal may lie in that block too.
@@ -258,9 +255,7 @@ export class RunCursor implements SkippingCursor {
     return true
   }
 
-  /**
-   * Whether the cell is in the span. If not, sets the next position where one may be as the goal.
-   */
+  /** Whether the cell is in the span. If not, moves the goal to the next possible position. */
   private isWanted(): boolean {
     const { reader, span } = this
     const { bytes, at, partition } = reader
@@ -280,7 +275,7 @@ export class RunCursor implements SkippingCursor {
   }
 
   /**
-   * Skips a partition whose cells in this table do not count; the next table may have some that do.
+   * Skips a partition that was dropped from this table; the next table may still have cells of it.
    * Does not read the skipped cells, which may be damaged.
    */
   private skipIfHidden(partition: number): boolean {
@@ -294,7 +289,7 @@ export class RunCursor implements SkippingCursor {
     else this.seekIn(this.span.next(partition + 1))
   }
 
-  /** @param partition Negative when there is none left. */
+  /** @param partition Negative when no wanted partition is left. */
   private seekIn(partition: number): void {
     if (partition < 0) this.enter(this.run.tables.length)
     else this.seek(partition, this.span.lower)
@@ -331,7 +326,7 @@ export class RunCursor implements SkippingCursor {
     live?.table.release()
   }
 
-  /** Whether the missing block is only a few blocks after the one that was sought before. */
+  /** Whether the current block is only a few blocks after the last block that was sought. */
   private get hops(): boolean {
     const { block, soughtBlock } = this
     return soughtBlock >= 0 && block > soughtBlock && block - soughtBlock <= HOP_BLOCKS_MAX
@@ -382,8 +377,8 @@ export class RunCursor implements SkippingCursor {
   }
 
   /**
-   * Copies a cached block, so that others may overwrite it. Done only before a load, and for blocks
-   * with a wanted cell, which most sought blocks lack.
+   * Copies the open block out of the cache, which may overwrite it. This is done only before a
+   * load, or once a wanted cell is found; most sought blocks have no such cell.
    */
   private copyBlock(): void {
     if (!this.isBorrowed) return
@@ -406,7 +401,7 @@ export class RunCursor implements SkippingCursor {
     this.openedBlock = block
     if (this.walks) return
     this.soughtBlock = block
-    // Later searches will seek the same blocks, so cache this one, but not those in between.
+    // Later scans will seek the same blocks, so cache this one, but not the blocks in between.
     this.live!.table.keepBlock(block, opened)
   }
 

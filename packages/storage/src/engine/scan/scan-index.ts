@@ -7,43 +7,44 @@ import type { BlockIndex, TableIndex } from '../../table/table-index'
 import { TopIndex } from '../../table/top-index'
 import type { ScanSpan } from './scan-span'
 
-/** The outline's answer about the span's keys in a partition, without reading a block. */
+/** What a table's outline (a Bloom filter of key prefixes) says about a span in one partition. */
 export const Outlined = Object.freeze({
   maybe: 0,
-  /** The partition has none in this table. */
+  /** This table has no keys of the span in that partition. */
   absent: 1,
-  /** No partition has any in this table. */
+  /** This table has no keys of the span in any partition. */
   absentInTable: 2,
   /** The table must load something first. */
   load: 3,
 })
 export type Outlined = (typeof Outlined)[keyof typeof Outlined]
 
-/** An outline is asked for this many of the prefix's beginnings, the longest first. */
+/** An outline is probed with this many of the prefix's `Beginnings`, the longest first. */
 const BEGINNINGS_ASKED = 3
-/** With more partitions for each block, reading all blocks is quicker than asking for each one. */
+/** With more partitions per block, reading all blocks beats probing for each partition. */
 const PARTITIONS_PER_BLOCK_MAX = 128
 const NO_MEMORY: Buffer = Buffer.alloc(0)
 const NO_BEGINNINGS: Int32Array = new Int32Array(0)
 
 /**
- * A scan's view of the index and the outlines of one table at a time. It keeps the index of format
- * 1, or the top index and a copy of one piece, so that other reads cannot evict them.
+ * A scan's view of the index and the outlines of one table at a time. It holds on to the index, so
+ * that other reads cannot evict it: the whole index in format 1, and in format 2 the top index and
+ * a copy of one section's piece.
  *
- * When a method says that something must be loaded, `loadSync` or `load` of the table does that.
- * Methods throw CASSIO_CORRUPT for a damaged index.
+ * When a method says that something must be loaded, call `loadSync` or `load` of the table. Methods
+ * throw CASSIO_CORRUPT for a damaged index.
  */
 export class ScanIndex {
   private table: Table | undefined
   private meta: TableIndex | TopIndex | undefined
   private readonly piece = new IndexPiece()
   private memory = NO_MEMORY
-  /** The section of `piece`; -1 when it has none of this table. */
+  /** The section that `piece` belongs to; -1 if `piece` holds nothing of this table. */
   private section = -1
-  /** The beginnings of the span's prefix by the table's rules; undefined until they are needed. */
+  /** The hashed `Beginnings` of the prefix that the span's keys share; undefined until needed. */
   private beginnings: Int32Array | undefined
   private isOutside = false
-  /** The partition that was asked for last, and how many beginnings its outline has confirmed. */
+  /** The partition that was probed last, and how many beginnings its outline has confirmed. */
   private asked = -1
   private confirmed = 0
 
@@ -67,7 +68,7 @@ export class ScanIndex {
     return index === undefined ? -1 : Math.max(0, index.find(partition, key, 0, key.length))
   }
 
-  /** The index with a block's entry; undefined when something must be loaded. */
+  /** The index or index piece that describes `block`; undefined when something must be loaded. */
   of(block: number): BlockIndex | undefined {
     const meta = this.metaNow()
     if (!(meta instanceof TopIndex)) return meta
@@ -77,8 +78,8 @@ export class ScanIndex {
   }
 
   /**
-   * The partition of the first cell in the block after the last one that was used. Loads nothing,
-   * because the next piece may be damaged, and belong to dropped partitions.
+   * The partition of the first cell of `block`, which must directly follow the last block used.
+   * Loads nothing, because the next index piece may be damaged and belong to dropped partitions.
    */
   partitionOf(block: number): number {
     const meta = this.meta!
@@ -89,8 +90,8 @@ export class ScanIndex {
   }
 
   /**
-   * The first block that damage does not hide, after a method here or the reading of `block` has
-   * failed. Infinity if the table has no such block.
+   * The first block after the damage that an index lookup or the read of `block` has met. Infinity
+   * if the table has no such block.
    * @param block -1 if the search for the position has failed.
    */
   blockAfterDamage(block: number, partition: number, key: Buffer): number {
@@ -105,7 +106,10 @@ export class ScanIndex {
     return section + 1 < sections.endBlock ? meta.firstBlock(section + 1) : Number.POSITIVE_INFINITY
   }
 
-  /** Whether the span has keys at or above `key` in a partition, which is not below the table's. */
+  /**
+   * Whether the table may have keys of the span from `key` on in `partition`. The partition must
+   * not be below the table's first partition.
+   */
   outlined(partition: number, key: Buffer): Outlined {
     const { span } = this
     if (!span.isBounded || this.table!.info.format === undefined) return Outlined.maybe
@@ -126,7 +130,7 @@ export class ScanIndex {
   }
 
   private ask(top: TopIndex, section: number, partition: number, all: Int32Array): Outlined {
-    // Continue after a load: in a small cache the pieces could evict each other for ever.
+    // Keep the progress across loads: in a small cache, pieces could evict each other for ever.
     if (partition !== this.asked) this.confirmed = 0
     this.asked = partition
     const depth = Math.min(all.length, top.outlineDepth(section))

@@ -21,7 +21,7 @@ export interface ScanRange {
 
 const NO_KEY = Buffer.alloc(0)
 
-/** A range, prepared for cursors. Pure. */
+/** A `ScanRange` in the form that cursors use. Pure. */
 export class ScanSpan {
   /** An empty key when there is no lower bound. */
   readonly lower: Buffer
@@ -49,13 +49,12 @@ export class ScanSpan {
     return new ScanSpan(isRow ? undefined : partitions, first, last, lower, upper)
   }
 
-  /** Whether it contains no key. */
   get isEmpty(): boolean {
     const { lower, upper } = this
     return this.first > this.last || (upper !== undefined && Buffer.compare(lower, upper) >= 0)
   }
 
-  /** Whether it contains only some of a partition's keys. */
+  /** Whether the span has a lower or an upper key bound. */
   get isBounded(): boolean {
     return this.lower.length > 0 || this.upper !== undefined
   }
@@ -64,15 +63,13 @@ export class ScanSpan {
     return this.first === this.last
   }
 
-  /**
-   * The same keys, but only in those of its partitions that are in `partitions`, in rising order.
-   */
+  /** This span, restricted to the given partitions, which must be in rising order. */
   within(partitions: readonly number[]): ScanSpan {
     const wanted = partitions.filter((partition) => this.next(partition) === partition)
     return ScanSpan.of({ partitions: wanted, lower: this.lower, upper: this.upper })
   }
 
-  /** Whether it may contain cells of the partitions `from` to `to`, both included. */
+  /** Whether the span may contain cells of the partitions `from` to `to`, both included. */
   overlaps(from: number, to: number): boolean {
     return from <= this.last && to >= this.first
   }

@@ -17,9 +17,8 @@ import type { RunCursor } from './run-cursor'
 import type { TimeSlice } from './time-slice'
 
 /**
- * The most to read ahead where values lie in the order of their keys. With a larger limit, or if a
- * thread read ahead in the background, the buffers would live so long that garbage collection took
- * as much time as everything else.
+ * The most to read ahead when values lie in key order. With a larger limit, or with read-ahead in
+ * the background, the buffers live so long that garbage collection takes half of the time.
  */
 const AHEAD_BYTES_MAX = 128 * 1024
 /** This many bytes of a value cost as much as visiting a cell. */
@@ -44,12 +43,12 @@ export class ScanValues {
   /** The last cell that was found, valid until the next call. */
   buffer: Buffer = NO_MEMORY
   at = 0
-  /** Whether its memory will not be overwritten. */
+  /** Whether `buffer` will never be overwritten, so that the caller may keep it. */
   isKept = false
   private window = NOTHING
   /** Memory of the previous window. */
   private spare: Buffer = NO_MEMORY
-  /** The end of the last cell, and how much to read at a time. */
+  /** The file offset at which the last cell ended, and how much to read at a time. */
   private end = 0
   private aheadBytes = 0
 
@@ -99,7 +98,7 @@ export class ScanValues {
     return file === window.file && at >= window.from && at + bytes <= window.from + window.filled
   }
 
-  /** Reads the cell. If it directly follows the previous one, reads ahead too. */
+  /** Reads the cell. If it directly follows the previous cell, reads ahead too. */
   private load(location: CellLocation): Promise<void> | undefined {
     const { inlineReads } = this
     const file = this.files.open(location.file)
@@ -120,7 +119,7 @@ export class ScanValues {
     return undefined
   }
 
-  /** Takes memory for a window, if possible that of an old one. */
+  /** Takes memory for a new window, reusing the memory of an old window if possible. */
   private begin(file: ValueFileId, from: number, bytes: number): Window {
     const { spare } = this
     const isFree = !this.keeps && spare.length >= bytes
@@ -160,12 +159,12 @@ export class ScanValues {
 export class ScannedCells {
   buffer: Buffer = Buffer.alloc(0)
   at = 0
-  /** Whether its memory stays unchanged for as long as it is referred to. */
+  /** Whether `buffer` will never be overwritten, so that the caller may keep it. */
   isKept = false
 
   /**
    * @param inTables The cursors of `merged` from index `firstInTables` on.
-   * @param valuesAboveMs Cells with stamps up to this time come without values in value files.
+   * @param valuesAboveMs Values in value files are read only for cells with later stamps than this.
    */
   constructor(
     readonly merged: SkippingMerge,

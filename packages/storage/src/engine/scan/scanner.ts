@@ -31,7 +31,6 @@ export interface ScanSource {
   readonly withoutTables?: boolean
 }
 
-/** The parts of the store that a `Scanner` uses. */
 export interface ScannerParts {
   readonly settings: Pick<StoreSettings, 'partitionOf' | 'readInPlace'>
   readonly ports: { readonly timers: Timers; readonly clock: Clock; readonly usage?: Usage }
@@ -41,7 +40,7 @@ export interface ScannerParts {
 }
 
 /**
- * Visits cells in order: merges memtables and tables, and returns the newest version of each key. A
+ * Runs scans: merges memtables and tables, and visits the newest version of each key in order. A
  * scan opens its cursors once. They skip partitions that are not wanted or have no wanted cell.
  */
 export class Scanner {
@@ -50,8 +49,8 @@ export class Scanner {
 
   /**
    * @param check Throws when the store has been closed.
-   * @param errorOf Converts an error to the one that a scan throws.
-   * @param onSorted Called when the orders of memtables may have taken more memory.
+   * @param errorOf Converts an internal error to the error that a scan throws.
+   * @param onSorted Called when sorting the memtables' partitions may have taken more memory.
    */
   constructor(
     private readonly parts: ScannerParts,
@@ -85,9 +84,7 @@ export class Scanner {
     return this.scanSpan(this.current, ScanSpan.of(range), range, visit)
   }
 
-  /**
-   * Like `scanRange`, for the memtables alone. Those without a stamp above `aboveMs` are left out.
-   */
+  /** Like `scanRange`, but reads only the memtables that have a stamp above `aboveMs`. */
   scanMemory(range: ScanRange, aboveMs: number, visit: OnCell): Promise<void> {
     const source = { ...this.current, aboveMs, withoutTables: true }
     return this.scanSpan(source, ScanSpan.of(range), range, visit)
@@ -157,9 +154,9 @@ export class Scanner {
   }
 
   /**
-   * Excludes partitions without wanted keys. Searching a memtable in the order of its memory takes
-   * a tenth of the time of searching each partition. When many keys match, this stops early and
-   * costs little.
+   * Restricts the span to the partitions in which the memtable has wanted keys. One pass over the
+   * memtable in memory order takes a tenth of the time of searching each partition. When many keys
+   * match, the pass stops early and costs little.
    */
   private async narrow(
     span: ScanSpan,
@@ -172,7 +169,7 @@ export class Scanner {
     return finder.foundMany ? span : span.within(finder.partitions(this.parts.settings.partitionOf))
   }
 
-  /** The version is the retained one. It may no longer be current, since `narrow` takes turns. */
+  /** Uses the scan's retained version, since the store's may have changed during `narrow`. */
   private runCursors(
     span: ScanSpan,
     { version, aboveMs }: ScanSource,

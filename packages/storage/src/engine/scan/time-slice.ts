@@ -3,7 +3,7 @@ import { nextTurn, type Timers } from '@cassiopeia/env'
 /** The work of one turn of the event loop, in cells visited: one or two milliseconds. */
 const TURN_WORK = 2_000
 
-/** Counts the work that a scan does without a pause, so that other work gets its turn. */
+/** Counts a scan's work since its last pause, so that it yields to the event loop in time. */
 export class TimeSlice {
   private work = 0
 

@@ -19,8 +19,8 @@ export interface DamageMapParts {
   readonly infoOf: (table: number) => TableInfo | undefined
   readonly live: () => readonly LiveTable[]
   /**
-   * Called when the partitions that damage affects are known.
-   * @param counts Whether there are any.
+   * Called when it is known which partitions a table's damage affects.
+   * @param counts Whether any partition is affected.
    */
   readonly onKnown: (counts: boolean) => void
 }
@@ -28,23 +28,22 @@ export interface DamageMapParts {
 /** A damaged piece of a table. */
 interface Piece {
   readonly damage: TableDamage
-  /** The partitions that it may hold cells of; 'unknown' until the table's index was read. */
+  /** The partitions whose cells the piece may hold; 'unknown' until the table's index was read. */
   reach: PartitionRange | 'none' | 'unknown'
 }
 
 /**
- * Damage found in tables, and the partitions that it affects. Damage is forgotten once all of these
- * were dropped: the damaged piece is never read again, and its table can be merged.
+ * Records the damage found in tables, and the partitions that it affects. Damage is forgotten once
+ * all these partitions were dropped: the piece is never read again, and its table can be merged.
  */
 export class DamageMap {
-  /** Tables that lack cells. Compaction does not use them. */
+  /** The numbers of the tables that have lost cells. Compaction does not use these tables. */
   readonly tables = new Set<number>()
   private readonly pieces = new Map<number, Piece[]>()
   private reading: Promise<void> | undefined
 
   constructor(private readonly parts: DamageMapParts) {}
 
-  /** The damaged pieces, for `stats`. */
   get damages(): TableDamage[] {
     const pieces = [...this.pieces.values()].flat()
     return pieces.slice(0, DAMAGES_MAX).map(({ damage }) => damage)

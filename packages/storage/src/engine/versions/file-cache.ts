@@ -2,22 +2,22 @@ import { ConcurrencyLimit, type Disk, type DiskFile } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 import { ForwardingDisk } from '../../forwarding-disk'
 
-/** Reads that may each open one more file while all the open ones are being read. */
+/** When all open files are in use, at most this many reads may each open one more file. */
 export const REOPENING_MAX = 64
 
 /**
- * A disk whose files for reading share a bounded number of descriptors, because a large store has
- * more files than a process may open. The descriptor that was unused the longest is closed, and its
- * file is opened again by the next read. So a file must not be removed before its `close`.
+ * A disk that limits the descriptors of files opened for reading, because a large store has more
+ * files than a process may open. The least recently used descriptor is closed, and the next read
+ * opens its file again. So a file must not be removed before its `close`.
  */
 export class FileCache extends ForwardingDisk {
   /** The number of descriptors that are open. */
   private count = 0
-  /** The files that have a descriptor and are not being read, the longest unused first. */
+  /** The files that have a descriptor and are not being read, least recently used first. */
   private readonly idle = new Set<CachedFile>()
   private readonly reopening = new ConcurrencyLimit(REOPENING_MAX)
 
-  /** @param openMax Exceeded only by running reads, and by at most `REOPENING_MAX` of them. */
+  /** @param openMax The descriptor limit. Running reads may exceed it by up to `REOPENING_MAX`. */
   constructor(
     disk: Disk,
     private readonly openMax: number,

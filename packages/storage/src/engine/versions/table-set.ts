@@ -28,7 +28,7 @@ import { Version } from './version'
 
 export interface TableSetParts {
   readonly directory: string
-  /** Segments stay in this directory when tables refer to values in them. */
+  /** The commit log's directory. Segments stay there while tables refer to values in them. */
   readonly logDirectory: string
   readonly disk: Disk
   readonly logger: Logger
@@ -40,22 +40,23 @@ export interface TableSetParts {
   readonly onDamage: () => void
 }
 
-/** Tables that are opened at a time. Each needs a read, and a store may have thousands. */
+/** The most tables to open concurrently. Each needs a read, and a store may have thousands. */
 const OPENING_MAX = 16
 
 interface Opened {
   readonly table: Table
-  /** The number of versions that contain it. */
+  /** The number of versions that contain the table. */
   versions: number
 }
 
 /**
- * The live tables. They change only together with the manifest, in these steps:
+ * The live tables of a store. Reads see them through an immutable `Version`. The set changes only
+ * together with the manifest, in these steps:
  *
  * 1. Open the new tables.
  * 2. Write the manifest.
  * 3. Make the new version current, so that reads begin to use it.
- * 4. Remove the files of a table when no version that contains it is used any more.
+ * 4. Remove a table's file once no version in use contains the table.
  */
 export class TableSet {
   version: Version
@@ -69,8 +70,8 @@ export class TableSet {
   private nextNumber: number
   private nextRun: number
   /**
-   * The dropped partitions of the current manifest, or of the next one while that is being written.
-   * A job that begins meanwhile must use the latter, because its output outlasts both manifests.
+   * The dropped partitions of the current manifest, or of the next manifest while it is written. A
+   * job that begins meanwhile must see the new drops, because its output outlasts both manifests.
    */
   private drops: Drops
   private closed = false
@@ -113,9 +114,9 @@ export class TableSet {
   }
 
   /**
-   * Removes files that a crash has left beside the tables and value files. Keeps them if a file
-   * that the manifest names is missing: then the manifest may be an old copy that was restored, and
-   * those files may have the data.
+   * Removes table and value files that the manifest does not name, as a crash leaves them. Keeps
+   * them if a file that the manifest does name is missing: the manifest may then be an old copy
+   * that was restored, and the unnamed files may have the data.
    */
   async removeOrphans(): Promise<void> {
     const { disk, directory, logDirectory, logger } = this.parts
@@ -172,7 +173,6 @@ export class TableSet {
     return first
   }
 
-  /** Returns the number for a new run. */
   readonly takeRun = (): number => {
     const run = this.nextRun
     this.nextRun += 1
@@ -182,9 +182,9 @@ export class TableSet {
   /**
    * Makes the result of `change` the state of the store, durably. Edits run one after the other.
    *
-   * @param onSwap Called in the turn in which reads begin to use the new tables.
-   * @throws an error for which `isDiskFull` holds: nothing has changed. After any other error the
-   *   store has failed.
+   * @param onSwap Called synchronously when reads begin to use the new tables.
+   * @throws the disk's errors. If the disk was full (`isDiskFull`), nothing has changed. After any
+   * other error the store has failed.
    */
   edit(change: (state: ManifestState) => ManifestState, onSwap: () => void): Promise<void> {
     const edited = this.editing.then(() => this.perform(change, onSwap))
@@ -204,7 +204,7 @@ export class TableSet {
     }, onSwap)
   }
 
-  /** Writes a feature level into the manifest, unless it has one at least as high. */
+  /** Writes a feature level into the manifest, unless the stored level is at least as high. */
   async raiseFeatureLevel(level: number): Promise<void> {
     if (level <= featureLevelOf(this.state)) return
     await this.edit(
@@ -226,8 +226,8 @@ export class TableSet {
   }
 
   /**
-   * Returns a version that is not the store's: `base`, and tables that a flush has just added. It
-   * also shows their partitions that were dropped during the flush. The caller releases it.
+   * Returns a version for a pin: `base` plus the tables that a flush has just added. Partitions
+   * dropped during that flush stay visible in the added tables. The caller releases the version.
    */
   extend(base: Version, infos: readonly TableInfo[]): Version {
     const added = this.version.tables.filter(({ entry }) => infos.includes(entry.info))
@@ -250,7 +250,7 @@ export class TableSet {
 
   /** Removes the files of a job whose result is not used. */
   async discard({ infos, valueFiles }: JobOutcome): Promise<void> {
-    // The current manifest may refer to them.
+    // The manifest on disk may be the new one, which refers to these files.
     if (this.inDoubt) return
     for (const { number } of infos) await this.remove(number)
     await this.removeUnnamed(valueFiles)
@@ -267,7 +267,7 @@ export class TableSet {
   /** Quarantines damage that was not found by a lookup. */
   quarantine(damage: TableDamage): void {
     const opened = this.opened.get(damage.table)
-    // Damage of a single value does not affect its table.
+    // Damage that names a partition is in a single value, so the table itself is intact.
     if (opened !== undefined && damage.partition === undefined) opened.table.quarantine(damage)
     else this.noteDamage(damage)
   }
@@ -283,7 +283,7 @@ export class TableSet {
     return true
   }
 
-  /** Records a damaged piece. Its table is not merged. */
+  /** Records a damaged piece. Compaction leaves its table alone from then on. */
   readonly noteDamage = (damage: TableDamage): void => {
     this.damage.note(damage)
     this.backlog = this.backlogNow()
@@ -310,8 +310,8 @@ export class TableSet {
     onSwap: () => void,
   ): Promise<void> {
     const { manifest } = this.parts
-    // After one write of the manifest has failed, a later one may be lost even if it succeeds. This
-    // edit would then have removed files that the previous manifest needs.
+    // After one write of the manifest has failed, a later write may be lost even if it reports
+    // success. This edit would then have removed files that the previous manifest needs.
     if (this.inDoubt) throw new Error('an earlier write of the manifest has failed')
     const known = new Set(manifest.state.valueFiles.map(({ file }) => file))
     const changed = change(manifest.state)
@@ -323,7 +323,8 @@ export class TableSet {
     let version: Version
     try {
       for (const { info } of added) await this.openTable(info)
-      // This checks invariants: a store whose manifest breaks one could never be opened again.
+      // `versionOf` checks invariants before the write: a manifest that breaks one could never be
+      // opened again.
       version = this.versionOf(state)
       await manifest.write(state)
     } catch (error) {
@@ -355,7 +356,7 @@ export class TableSet {
     this.values.retain(valueFiles)
   }
 
-  /** Leaves out damaged runs, since they are not merged. */
+  /** Computes the backlog. Leaves out damaged runs, since they are not merged. */
   private backlogNow(): Backlog {
     const data: SizedRun[] = []
     let count = 0
@@ -414,7 +415,7 @@ export class TableSet {
     try {
       await removeIfThere(this.parts.disk, this.pathOf(number))
     } catch (error) {
-      // The next opening removes it, because the manifest does not name it.
+      // The manifest does not name the table, so the store removes it when it next opens.
       const { logger } = this.parts
       logger.warn('table not removed', { table: number, error: messageOf(error) })
     }

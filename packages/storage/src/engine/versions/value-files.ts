@@ -7,10 +7,10 @@ import { type CellLocation, locationFault } from '../../values/reference'
 import { type ValueDirectories, type ValueFileId, valueFilePath } from '../../values/value-file-id'
 import { MISSING, OpenFiles } from '../../values/value-source'
 
-/** The value files to which versions of the store refer. */
+/** Tracks the value files (large values outside the tables) that versions of the store use. */
 export class ValueFiles {
   private readonly known = new Map<ValueFileId, ValueFile>()
-  /** Memory of cached values that is never overwritten. */
+  /** Buffers of cached values that are never overwritten, so callers need not copy them. */
   readonly lendable = new WeakSet<ArrayBufferLike>()
   private readonly opened: OpenFiles
   private readonly largeReads = new ConcurrencyLimit(LARGE_READS_MAX)
@@ -82,21 +82,21 @@ export class ValueFiles {
   }
 }
 
-/** The most rounds that a value stays in the cache without a hit. It gains one with each hit. */
+/** A cached value survives one eviction round per hit, up to this many rounds. */
 const CHANCES = 2
-/** Smaller values are not lent. Copying them is quick, and the cache may move them. */
+/** Smaller values are not `lendable`. Copying them is quick, and the cache may move them. */
 const LENT_BYTES_MIN = 64 * 1024
-/** Only a few reads of values of this size have their memory at a time. The others wait. */
+/** Values of this size or more are read only a few at a time, which bounds their memory. */
 const LARGE_BYTES = 256 * 1024
 const LARGE_READS_MAX = 8
 
 /**
- * A value file, for point reads through the store's cache. Like a table, it returns what is cached
- * and loads what is not.
+ * A value file, for point reads through the store's cache. As with a table, `find` returns what is
+ * cached, and `load` or `loadSync` fetches what `find` lacked.
  */
 export class ValueFile implements CacheOwner {
   readonly pinned = false
-  /** The number of versions that contain it. */
+  /** The number of versions that contain this file. */
   versions = 0
   /** The cache entry of each cached cell, by the cell's offset. */
   private readonly entries = new Map<number, number>()
@@ -113,7 +113,7 @@ export class ValueFile implements CacheOwner {
   ) {}
 
   /**
-   * @returns the cache entry of a cell, valid until the next call into the cache; or one of `Find`.
+   * @returns the cell's cache entry, valid until the next call into the cache; or a `Find` code.
    */
   find(location: CellLocation): number {
     const { cache } = this

@@ -45,7 +45,7 @@ export class SortedRun {
     this.maxStampMs = stampMs(this.maxStamp, 0)
   }
 
-  /** The run without the tables whose stamps are all up to `ms`; undefined if none is left. */
+  /** The run with only the tables that have a stamp later than `ms`; undefined if none has. */
   above(ms: number): SortedRun | undefined {
     if (ms < 0) return this
     const tables = this.tables.filter(({ entry }) => stampMs(entry.info.maxStamp, 0) > ms)
@@ -73,7 +73,7 @@ export class SortedRun {
     return table
   }
 
-  /** The index of the first table that does not end below the key; if all do, of the last one. */
+  /** The index of the first table that does not end below the key, or else of the last table. */
   indexOf(partition: number, key: Buffer, from: number, to: number): number {
     const { tables } = this
     let low = 0
@@ -88,10 +88,7 @@ export class SortedRun {
   }
 }
 
-/**
- * @returns a negative number, 0 or a positive number when the position is before, at or after the
- *   key.
- */
+/** Negative, 0 or positive when `position` is before, at or after the key. */
 export function compareToPosition(
   position: Position,
   partition: number,
@@ -106,15 +103,15 @@ export function compareToPosition(
 }
 
 /**
- * The tables that are live at one moment, in the order in which reads search them: first the delete
- * log, then tables of values, and in each those with the newest stamps first. Immutable; each flush
- * and each merge creates a new version.
+ * The tables that are live at one moment, in the order in which reads search them: first the runs
+ * of tombstones, then the runs of values, and within each kind the newest stamps first. Immutable;
+ * each flush and each merge creates a new version.
  */
 export class Version {
   readonly runs: readonly SortedRun[]
   /** Milliseconds of the largest stamp in any table; -1 without tables. */
   readonly maxStampMs: number
-  /** The number of scans and lookups that use it, plus 1 while it is current. */
+  /** Reference count: one for each scan or lookup, plus one while the version is current. */
   private users = 1
 
   /** @param onUnused Called once, when the version is neither current nor used. */

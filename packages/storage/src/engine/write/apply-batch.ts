@@ -13,7 +13,6 @@ import type { CellCache } from '../read/cell-cache'
 import type { Reader } from '../read/reader'
 import type { Batch } from './batch'
 
-/** The parts that `applyBatch` searches and updates besides the memtable. */
 export interface ApplyParts {
   readonly reader: Reader
   readonly cells: CellCache
@@ -22,8 +21,8 @@ export interface ApplyParts {
 
 /**
  * Applies a batch to the memtable once the log has it. This makes its cells visible, and calls
- * their sinks in the order of arrival. A cell whose stamp does not rule out a newer version
- * elsewhere is answered later, by `newer`.
+ * their sinks in the order of arrival. If a table or another memtable might have a newer version of
+ * a cell, `newer` looks that up and calls the sink later.
  */
 export function applyBatch(
   batch: Batch,
@@ -60,8 +59,8 @@ export function applyBatch(
 }
 
 /**
- * Checks whether a newer version of a written cell exists, when its stamp does not rule that out:
- * another memtable or a table may have one. This is rare, because stamps rise with time, so an
+ * Checks whether another memtable or a table has a newer version of a written cell, when the cell's
+ * stamp does not rule that out. This is rare, because stamps rise with time, so allocating an
  * object for each check is affordable.
  */
 export class NewerLookups implements ReadSink {
@@ -83,7 +82,7 @@ export class NewerLookups implements ReadSink {
   ): void {
     const ownToken = this.nextToken
     this.nextToken += 1
-    // The cell's memory stays valid, even if its memtable is flushed before the answer.
+    // Keep the cell's memory valid, even if its memtable is flushed before the answer.
     mem.retain()
     this.waiting.set(ownToken, { cell, at, mem, isOwn, sink, token })
     const keyFrom = at + CELL_HEADER_BYTES

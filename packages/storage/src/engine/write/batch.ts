@@ -7,7 +7,7 @@ import { SeparableCells } from './separable-cells'
 const CAPACITY_MIN = 256
 /** A batch that grew beyond this many cells releases its memory afterwards. */
 const CAPACITY_KEPT = 65_536
-/** Several times the cells of a usual batch, so that few searches get past the marks. */
+/** The size of the filter `marks`: several times a usual batch, so false positives are rare. */
 const MARKS = 4_096
 
 /**
@@ -15,7 +15,7 @@ const MARKS = 4_096
  * and token for the answer. Reused, so that a write allocates nothing.
  */
 export class Batch {
-  /** The memtable that gets its cells; set by the first cell. */
+  /** The memtable that gets the batch's cells; set when the first cell is added. */
   mem: MemtableWithLog | undefined
   count = 0
   /** Bytes of its cells. */
@@ -29,7 +29,7 @@ export class Batch {
   tokens = new Float64Array(CAPACITY_MIN)
   readonly sinks: (WriteSink | undefined)[] = []
   readonly separable: SeparableCells = new SeparableCells()
-  /** A filter of the first `marked` hashes. Only `has` fills it, so plain writes do not pay. */
+  /** A filter over the first `marked` hashes. `has` fills it lazily, so `add` stays cheap. */
   private readonly marks = new Uint8Array(MARKS)
   private marked = 0
 
@@ -78,7 +78,7 @@ export class Batch {
       this.resize(CAPACITY_MIN)
       this.sinks.length = 0
     } else {
-      // Do not keep sinks in memory that are no longer needed.
+      // Drop the references, so that the sinks can be garbage-collected.
       this.sinks.fill(undefined, 0, this.count)
     }
     if (this.marked > 0) this.marks.fill(0)

@@ -17,7 +17,6 @@ import { type DelayParts, WAITING_MAX, WriteDelay } from './write-delay'
  */
 const EARLY_CELLS = 128
 
-/** The parts of the store that a `Committer` uses. */
 export interface CommitterParts extends DelayParts {
   readonly log: LogWriter
   readonly reader: Reader
@@ -31,12 +30,13 @@ export interface CommitterParts extends DelayParts {
 }
 
 /**
- * The write path. Each write is in one of three batches, which never overtake each other:
+ * The write path. A write's *sink* is the callback that receives its result. Each write passes
+ * through three batches, which never overtake each other:
  *
  * 1. `gathering`: the cell is copied to the arena of the current memtable. The batch is closed at
  *    the end of the turn of the event loop, or earlier when it has many cells.
  * 2. `inFlight`: the log writes the batch from the arena, and syncs it if the mode demands that.
- *    Only one batch at a time; later cells gather meanwhile, so that they share the next sync.
+ *    Only one batch is in flight; later cells gather meanwhile, so that they share the next sync.
  * 3. `written`: the cells enter the memtable's index in the order of arrival, and their sinks are
  *    called. Meanwhile the log writes the next batch.
  *
@@ -54,7 +54,7 @@ export class Committer {
   private inGroup = false
   private committing: Promise<void> | undefined
   private readonly refusals = new RefusedWrites()
-  /** Cells that were passed to `rewrite`. */
+  /** Counts the cells that were passed to `rewrite` and are still pending. */
   readonly rewrites = new RewriteSink()
   private turnArmed = false
   private exclusive: Exclusive[] = []
@@ -65,9 +65,9 @@ export class Committer {
   /** Durable writes that still search tables for a newer version. */
   private readonly newer: NewerLookups
   private readonly applying: ApplyParts
-  /** A batch of this size is committed before the turn ends. */
+  /** A batch with this many cells is committed before the turn ends. */
   private readonly earlyCells: number
-  /** Values of this size or more may stay in the log. */
+  /** Values of this size or more may stay in the log instead of being copied to a table. */
   private readonly separableBytesMin: number
 
   constructor(private readonly parts: CommitterParts) {
@@ -75,7 +75,7 @@ export class Committer {
     this.newer = new NewerLookups(reader)
     this.delay = new WriteDelay(parts)
     this.applying = { reader, cells, newer: this.newer }
-    // If the event loop writes the log itself, a batch is never committed before the turn ends.
+    // If the log is written synchronously, a batch is never committed before the turn ends.
     const { sync, inlineWriteBytesMax, valueFileBytesMin } = parts.settings
     this.separableBytesMin = valueFileBytesMin || Number.POSITIVE_INFINITY
     const isInline = sync !== 'group' && inlineWriteBytesMax > 0
@@ -176,8 +176,8 @@ export class Committer {
     }
     const { pendingBytesMax } = this.parts.settings
     const pendingBytes = this.gathering.bytes + this.inFlight.bytes
-    // When nothing else is pending, accept a cell of any size. Otherwise a large one could never be
-    // written.
+    // When nothing else is pending, accept a cell of any size. Otherwise a cell larger than
+    // `pendingBytesMax` could never be written.
     if (pendingBytes === 0 || pendingBytes + bytes <= pendingBytesMax) return undefined
     return overloaded(pendingBytesMax)
   }
@@ -195,7 +195,7 @@ export class Committer {
 
   /** Runs `action` between two batches, once all writes made so far are answered. */
   between(action: () => Promise<void>): Promise<void> {
-    // After a stop the store waits for pending writes, and then closes the log.
+    // After `stop` the store only waits for pending writes and closes the log: no action may run.
     if (this.stopped !== undefined) return Promise.reject(this.stopped)
     return new Promise((resolve, reject) => {
       const after = this.begun + (this.gathering.count > 0 ? 1 : 0)
@@ -211,16 +211,16 @@ export class Committer {
 
   /** Begins a new memtable, unless the current one is empty. */
   rotate(): Promise<void> {
-    // Done between two batches, because under load there is always another batch to wait for.
+    // Rotate between two batches: under load there is never a moment without a pending batch.
     return this.between(async () => {
       if (this.current.memtable.keys > 0) this.parts.onRotated()
     })
   }
 
   /**
-   * Sends all batches that have not begun to an empty memtable. So an action that is passed to
-   * `between` next finds all earlier writes in the older memtables, and none of the later ones.
-   * @returns false if memory has no space for another memtable.
+   * Sends all batches that have not begun to an empty memtable. So the next action that is passed
+   * to `between` finds all earlier writes in the older memtables, and no later writes.
+   * @returns false if there is no memory for another memtable.
    */
   rotateNow(): boolean {
     const { memtable, batches } = this.current
@@ -277,8 +277,8 @@ export class Committer {
   }
 
   /**
-   * Whether the next batch should go to a new memtable. A memtable that will be rewritten may grow
-   * larger: the more of its cells are overwritten by then, the fewer must be moved.
+   * Whether the next batch should go to a new memtable. A mostly overwritten memtable may grow
+   * larger, because `MemtableRewriter` will then have fewer live cells to move.
    */
   private isFull(): boolean {
     const { settings } = this.parts
@@ -301,7 +301,7 @@ export class Committer {
   }
 
   /**
-   * Commits batches until none is left. While the log writes a batch, the one before becomes
+   * Commits batches until none is left. While the log writes a batch, the previous batch becomes
    * visible. The part before the first `await` runs in the caller's turn of the event loop.
    */
   private async commit(): Promise<void> {
@@ -324,7 +324,7 @@ export class Committer {
 
   private isNextExclusive(): boolean {
     const [next] = this.exclusive
-    // The writes for which it waits may have been refused without reaching the log.
+    // The writes that the action waits for may have been refused without reaching the log.
     return next !== undefined && (next.after <= this.begun || this.gathering.count === 0)
   }
 
@@ -398,7 +398,7 @@ export class Committer {
     space.spend(batch.bytes)
     // Each memtable has segments of its own, which are removed when it has been flushed.
     const fresh = mem.firstSegment === undefined
-    // Set it before the log has the batch: otherwise a flush that ends meanwhile could remove the
+    // Record the segment before the append. Otherwise a flush that ends meanwhile could remove that
     // segment.
     if (fresh) mem.firstSegment = log.nextNumber
     const ranges = mem.arena.takeRanges()

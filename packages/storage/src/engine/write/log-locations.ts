@@ -2,10 +2,7 @@ import { resized } from '../../words'
 
 const CAPACITY_MIN = 64
 
-/**
- * The locations of a memtable's large cells in the log, sorted by their addresses in the arena.
- * Plain data.
- */
+/** A copy of `LogLocations` as plain data, sorted by the cells' addresses in the arena. */
 export interface LogLocationsImage {
   /** The cell's address in the arena. */
   readonly chunks: Uint32Array
@@ -50,7 +47,6 @@ export class LogLocations {
     this.count = 0
   }
 
-  /** Returns a copy. */
   image(): LogLocationsImage {
     const { count } = this
     return {

@@ -28,10 +28,7 @@ export class Replayer implements ReplayTarget {
   /** Bytes of log that the current memtable will receive. */
   private bytesExpected = 0
   private segment = 0
-  /**
-   * Cells that are not in the index yet: their addresses in the arena, and the hashes of their
-   * keys.
-   */
+  /** Cells that are not in the index yet: their addresses in the arena, and their key hashes. */
   private count = 0
   private bytes = 0
   private readonly chunks = new Uint32Array(INDEX_BATCH_CELLS)
@@ -73,10 +70,7 @@ export class Replayer implements ReplayTarget {
     for (const { arena } of this.memtables) arena.takeRanges()
   }
 
-  /**
-   * Queues the cells in `cells[from..to)` for the index. `cells` is the arena's chunk number
-   * `chunk`.
-   */
+  /** Queues the cells in `cells[from..to)`, which is arena chunk number `chunk`, for the index. */
   private enqueue(cells: Buffer, chunk: number, from: number, to: number): void {
     for (let at = from; at < to; ) {
       if (this.count === INDEX_BATCH_CELLS) this.indexQueued()
@@ -92,7 +86,7 @@ export class Replayer implements ReplayTarget {
     }
   }
 
-  /** @param shift Add it to an offset in the chunk to get the offset in the segment. */
+  /** @param shift The offset in the segment minus the offset in the chunk. */
   private noteLocations(chunk: Buffer, from: number, to: number, shift: number): void {
     const { valueFileBytesMin } = this.settings
     if (valueFileBytesMin === 0 || to - from < valueFileBytesMin) return
@@ -109,8 +103,7 @@ export class Replayer implements ReplayTarget {
     const { partitionOf } = this.settings
     const { memtable, arena } = this.current
     if (memtable.keys === 0 && count > 0) {
-      // Assumes that all keys are different: an index that is too large costs less than one that
-      // grows.
+      // Assume that all keys are different: an oversized index costs less than growing one.
       memtable.reserve(Math.floor((this.bytesExpected * count) / this.bytes))
     }
     for (let i = 0; i < count; i += 1) {
@@ -134,10 +127,7 @@ export class Replayer implements ReplayTarget {
   }
 }
 
-/**
- * Takes whole cells from `bytes[from..to)` while they fit into `freeBytes`, but at least one.
- * Returns the offset after the last.
- */
+/** The end offset of as many whole cells from `from` on as fit into `freeBytes`, at least one. */
 function endOfWholeCells(bytes: Buffer, from: number, to: number, freeBytes: number): number {
   if (to - from <= freeBytes) return to
   let end = from + cellSize(bytes, from)

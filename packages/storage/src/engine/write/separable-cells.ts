@@ -11,8 +11,8 @@ export interface BatchLocation {
 
 /**
  * The large cells of a batch. Their values need not be copied to tables, which can refer to them in
- * the log (key-value separation). Each is written as a separate range, so that it gets its own
- * checksum, from which the batch's checksum is computed too.
+ * the log (key-value separation). Each large cell is passed to the log as a byte range of its own,
+ * so that it gets its own checksum. The batch's checksum is derived from those of its ranges.
  */
 export class SeparableCells {
   /** Each cell's address in the arena, and the index of its range. */
@@ -22,7 +22,7 @@ export class SeparableCells {
   private known: (number | undefined)[] = []
 
   /**
-   * Adds the last cell of the arena, at `offset`. Its range must have been started just before it.
+   * Adds the arena's last cell, at `offset`. Call `arena.closeRange` before appending that cell.
    */
   add(arena: Arena, offset: number): void {
     this.chunks.push(arena.tailChunk)
@@ -31,10 +31,7 @@ export class SeparableCells {
     arena.closeRange()
   }
 
-  /**
-   * @param ranges The ranges that are about to be written.
-   * @returns undefined when there is no such cell.
-   */
+  /** The checksums of the large cells among `ranges`; undefined if the batch has no large cell. */
   checksums(ranges: readonly Buffer[]): Checksums | undefined {
     if (this.ranges.length === 0) return undefined
     this.known = new Array(ranges.length).fill(undefined)

@@ -1,7 +1,4 @@
-/**
- * With this many sorted runs, writes are slowed so that compaction can catch up. With
- * `RUNS_SLOWEST` they are slowest.
- */
+/** Writes are slowed from this many sorted runs on, and are slowest at `RUNS_SLOWEST`. */
 const RUNS_SLOW = 12
 const RUNS_SLOWEST = 32
 /**
@@ -13,7 +10,7 @@ const UPPER_MEMTABLES_SLOW = 3.4
 const UPPER_SLOWEST = 1.3
 /** Bytes per millisecond that are accepted when compaction is furthest behind. */
 const SLOWEST_BYTES_PER_MS = 500
-/** An estimate for the time before the first flush. */
+/** The assumed speed of flushes until the first flush has been measured. */
 const FLUSH_BYTES_PER_MS_FIRST = 50_000
 /** The weight of the newest flush in the estimate. */
 const WEIGHT = 0.3
@@ -26,12 +23,12 @@ const STUCK_MS = 50
 export interface Backlog {
   /** Sorted runs of tables. */
   readonly runs: number
-  /** The weight of the largest run of values, and the plain bytes of all others: see `sizes`. */
+  /** The size of the bottom run (`weightOf`), and the uncompressed size of the other data runs. */
   readonly bottomBytes: number
   readonly upperBytes: number
 }
 
-/** The gathering batch, and the state of the store. */
+/** The size of the batch that is gathering writes, and the state of the store. */
 export interface WriteLoad {
   readonly bytes: number
   /** The memtables that wait for a flush, as a share of the most that may wait: 0 to 1. */
@@ -42,20 +39,17 @@ export interface WriteLoad {
 }
 
 /**
- * Computes how long the next batch must be delayed, so that flushes and compaction keep up. Writes
- * are slowed before they would have to be stopped, for one of three reasons: memory fills up, reads
- * have to search too many runs, or overwritten cells take too much space. Pure.
+ * Computes how long the next batch of writes must be delayed, so that flushes and compaction keep
+ * up. Writes are slowed before they would have to be stopped, for one of three reasons: memory
+ * fills up, reads have to search too many runs, or overwritten cells take too much space. Pure.
  *
- * `dueMs` changes nothing. A batch is charged once: either when it has been delayed or when it is
- * written.
+ * `dueMs` changes no state. Each batch's delay is accounted for once: in `heldBack` if the batch
+ * has waited, otherwise in `passed`.
  */
 export class Throttle {
   /** Milliseconds by which batches have been delayed. */
   throttledMs = 0
-  /**
-   * Delays that are not due yet. Timers count whole milliseconds, so several small batches share
-   * one delay.
-   */
+  /** Accumulated delay. Timers count whole milliseconds, so small batches share one delay. */
   private owedMs = 0
   /** Whether the gathering batch has been delayed already. It may still have to wait for memory. */
   private isPaid = false
@@ -84,10 +78,10 @@ export class Throttle {
   }
 
   /**
-   * Call it when the gathering batch is written. If it was not delayed, its delay is added to that
-   * of a later batch.
+   * Call it when the gathering batch is written. If the batch was not delayed, a later batch
+   * inherits its delay.
    *
-   * @param load Undefined when the batch is exempt.
+   * @param load Undefined when the batch is exempt from delays.
    */
   passed(load: WriteLoad | undefined): void {
     if (load !== undefined && !this.isPaid) this.owedMs += this.pauseMs(load)
@@ -113,7 +107,7 @@ export class Throttle {
     return Math.min(PAUSE_MS_MAX, Math.max(this.forFlush(bytes, waiting, fill), forCompaction))
   }
 
-  /** While the last memtable fills, writes must not be faster than the flush of the one before. */
+  /** While the last allowed memtable fills, writes must not outrun the running flush. */
   private forFlush(bytes: number, waiting: number, fill: number): number {
     if (waiting < 1 || fill < 0.1) return 0
     // At half full, accept bytes as fast as flushes write them; then fewer and fewer.
@@ -121,7 +115,7 @@ export class Throttle {
     return bytes / (this.flushBytesPerMs * share)
   }
 
-  /** The accepted rate falls exponentially from the speed of flushes to the slowest rate. */
+  /** As `late` goes from 0 to 1, the rate falls exponentially from flush speed to the slowest. */
   private rateAt(late: number): number {
     const { flushBytesPerMs } = this
     return flushBytesPerMs * Math.min(1, SLOWEST_BYTES_PER_MS / flushBytesPerMs) ** late

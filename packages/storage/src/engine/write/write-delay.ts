@@ -42,7 +42,7 @@ export class WriteDelay {
     throttle.heldBack(load, clock.monotonicMs() - startedMs)
   }
 
-  /** The batch is passed to the log now. */
+  /** Called when the batch is passed to the log. */
   passed(batch: Batch): void {
     this.parts.throttle.passed(this.isExempt ? undefined : this.loadOf(batch))
   }
@@ -58,7 +58,7 @@ export class WriteDelay {
     this.wake()
   }
 
-  /** On a full disk writes are not delayed: the log itself refuses them, or has space left. */
+  /** Writes are not delayed on a full disk: they either still fit, or the log refuses them. */
   private get isExempt(): boolean {
     return this.isOver || this.parts.space.full
   }

@@ -1,8 +1,10 @@
 /**
- * Chooses the *beginnings* of keys, which outlines hold. Pure.
+ * Chooses the *beginnings* of keys: the prefixes that go into an outline, the Bloom filter by which
+ * a scan for a prefix skips partitions without matching keys. Pure.
  *
- * An outline may say "absent" only because of this rule: **every beginning of a prefix is also a
- * beginning of each key with that prefix, and has the same number there.** It holds because:
+ * An outline may say "absent" only because of this invariant: **every beginning of a scan's prefix
+ * is also a beginning of each key with that prefix, and has the same rank there.** It holds
+ * because:
  *
  * - whether a beginning ends after a byte depends only on the bytes up to there;
  * - a prefix has no beginnings if longer keys could follow another rule than the prefix itself;
@@ -11,18 +13,18 @@
  * The rules are data and not a function, because threads write the tables, and tables store them.
  */
 export interface BeginningRule {
-  /** The rule is for keys that begin with these bytes, at most 255. The longest match counts. */
+  /** The rule applies to keys that begin with these bytes (at most 255). The longest match wins. */
   readonly prefix: Uint8Array
-  /** Beginnings of these lengths, in rising order, 1 to 255. */
+  /** A key has a beginning at each of these lengths: in rising order, 1 to 255. */
   readonly lengths: readonly number[]
   /**
-   * Whether text follows the last of `lengths`. In its first 64 bytes, a beginning ends after 1, 2,
-   * 4 and 8 bytes, and after each ASCII character that is not a letter.
+   * Whether the key is text after the last of `lengths`. In the first 64 bytes of that text, a
+   * beginning ends after 1, 2, 4 and 8 bytes, and after each ASCII character that is not a letter.
    */
   readonly text: boolean
 }
 
-/** All keys are text, like `cart:42:apples`. */
+/** The rules for a store in which all keys are text, like `cart:42:apples`. */
 export const TEXT_KEYS: readonly BeginningRule[] = Object.freeze([
   { prefix: new Uint8Array(0), lengths: [], text: true },
 ])
@@ -33,7 +35,7 @@ export const BEGINNINGS_MAX = 64
 const BYTE_MAX = 255
 const TEXT_BYTES = 64
 const TEXT_LENGTHS: readonly number[] = [1, 2, 4, 8]
-/** A beginning ends after a byte if the `End` for its offset is above `IS_LETTER` of the byte. */
+/** A beginning ends after a byte if `ends[offset] > IS_LETTER[byte]`, where `ends` holds these. */
 const End = Object.freeze({ never: 0, unlessLetter: 1, always: 2 })
 const IS_LETTER = Uint8Array.from({ length: 256 }, (_, byte) =>
   byte >= 128 || /[a-z]/i.test(String.fromCharCode(byte)) ? 1 : 0,
@@ -80,7 +82,7 @@ export function decodeRules(bytes: Buffer): readonly BeginningRule[] | undefined
   return areBeginningRules(rules) ? rules : undefined
 }
 
-/** Hashes the beginnings of keys. Does not repeat the work for bytes that the last key shares. */
+/** Hashes the beginnings of keys. Reuses the work for bytes shared with the previous key. */
 export class Beginnings {
   /** The 32-bit FNV-1a hashes of the last key's beginnings, shortest first. */
   readonly hashes: Int32Array = new Int32Array(BEGINNINGS_MAX)
@@ -91,7 +93,7 @@ export class Beginnings {
   private readonly rules: readonly { prefix: Uint8Array; ends: Uint8Array }[]
   private readonly prefixBytesMax: number
   private ends: Uint8Array = NO_ENDS
-  /** The bytes of the last key that were read, and the hash and the count after each of them. */
+  /** How many bytes of the last key were read, and the hash and `count` after each of them. */
   private walked = 0
   private readonly hashAt = new Int32Array(BYTE_MAX + TEXT_BYTES + 1).fill(FNV_BASIS, 0, 1)
   private readonly countAt = new Uint8Array(BYTE_MAX + TEXT_BYTES + 1)
@@ -115,7 +117,7 @@ export class Beginnings {
 
   /**
    * Finds the first `countMax` beginnings of `key[from..to)`.
-   * @param shared It begins with this many bytes of the last key. Must be 0 if `countMax` changes.
+   * @param shared The length of its common prefix with the last key; 0 if `countMax` has changed.
    */
   ofKey(key: Buffer, from: number, to: number, shared: number, countMax: number): void {
     const { hashes, hashAt, countAt } = this

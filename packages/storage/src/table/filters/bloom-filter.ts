@@ -1,4 +1,4 @@
-// The library's main module would load all its other structures and lodash into every node.
+// Deep imports: the library's main module would load all its other structures and lodash.
 import BloomFilter from 'bloom-filters/dist/bloom/bloom-filter'
 import Hashing from 'bloom-filters/dist/hashing/hashing'
 
@@ -51,17 +51,17 @@ class FilterHashing extends Hashing {
 }
 
 /**
- * Measured with a million keys at 10 bits each: `has` takes 30 ns, `add` 31 ns, with 0.84 % false
- * positives. Our own loop over the same bits took 20 ns, which was not worth a second
- * implementation.
+ * Wraps the library's Bloom filter. With a million keys at 10 bits each, `has` takes 30 ns and
+ * `add` 31 ns, with 0.84 % false positives. Our own loop over the same bits took 20 ns, which was
+ * not worth a second implementation.
  */
 export class KeyFilter {
   private readonly hashing = new FilterHashing()
   private readonly bloom: BloomFilter
 
   private constructor(bits: number, probes: number, array: Uint8Array | undefined) {
-    // The given bits replace those of the smallest possible filter, which avoids allocating them
-    // twice.
+    // With a given `array`, create the smallest filter and replace its bits, to avoid allocating
+    // them twice.
     this.bloom = new BloomFilter(array === undefined ? bits : BITS_STEP, probes)
     this.bloom._hashing = this.hashing
     this.hashing.getIndexes(UNUSED, bits, probes)

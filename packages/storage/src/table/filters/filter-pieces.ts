@@ -1,7 +1,7 @@
 /**
- * The filters, locators and outlines of format 2. Each is divided into pieces of equal size, and a
- * hash chooses one piece. A search reads that piece where it lies in the cache, so a cached piece
- * needs no object of its own. Pure.
+ * The Bloom filters, locators (`locator.ts`) and outlines (`outline.ts`) of table format 2. Each is
+ * divided into pieces of equal size, and a hash chooses one piece. A search reads that piece in
+ * place in the cache, so a cached piece needs no object of its own. Pure.
  *
  * All functions take *mixed* hashes: 32 bits, of which the highest choose the piece.
  * @see docs/internals/formats/table.md
@@ -9,16 +9,16 @@
 import { LOCATOR_BLOCK_CELLS_MAX, mixHash, NO_LOCATION, slotsFor } from './locator'
 
 /**
- * The largest piece of a filter or locator. A cold read needs one from every run, and there may be
- * 17 runs or more, so these pieces are much smaller than a block.
+ * The largest piece of a filter or locator. A cold read needs one piece from every run, and there
+ * may be 17 runs or more, so these pieces are much smaller than a block.
  */
 export const FILTER_PIECE_BYTES = 512
-/** The `probes` of a locator. */
+/** This value of `probes` marks the pieces as a locator instead of a Bloom filter. */
 export const LOCATOR_PROBES = 0
 
 const GOLDEN = 0x9e3779b1 | 0
 const SLOT_BYTES = 4
-/** The average number of keys in a locator's piece of 128 slots. It is full in 1 of 2 million. */
+/** The average keys in a locator piece of 128 slots. About 1 piece in 2 million then overflows. */
 const LOCATOR_PIECE_KEYS = 80
 
 /** The number and size of the pieces, and how they are searched. */

@@ -42,7 +42,7 @@ export class KeyLocator {
   /** @param payload Belongs to the locator from now on. @returns undefined when it is malformed. */
   static decode(payload: Buffer): KeyLocator | undefined {
     const slots = payload.length / SLOT_BYTES
-    // Refuse numbers that are not a power of two, or not whole.
+    // The number of slots must be a whole power of two.
     if (slots < SLOTS_MIN || slots !== 2 ** (31 - Math.clz32(slots))) return undefined
     const words = wordsOf(payload)
     // Without an empty slot a search would never end.
@@ -102,7 +102,7 @@ export function encodeLocator(hashes: Float64Array, blockCells: Float64Array): B
   return bytesOfWords(slots)
 }
 
-/** At most three quarters of the slots are used, and more than three eighths. */
+/** The number of slots for `keys` keys: more than 3/8 and at most 3/4 of them are used. */
 export function slotsFor(keys: number): number {
   let slots = SLOTS_MIN
   while (slots * 3 < keys * 4) slots *= 2

@@ -4,13 +4,14 @@ import { addToBloom, emptyBloom, type Pieces } from './filter-pieces'
 import { scramble } from './locator'
 
 /**
- * The most entries of an outline, for each key and for each partition. Among 4,096 partitions, a
- * decimal number is unique in its partition 3.6 digits before its end. Each partition also repeats
- * the beginnings that all keys share.
+ * An outline's entries are limited to this many for each key, plus this many for each partition.
+ * Four per key cover decimal ids: with 4,096 partitions, only about the last 3.6 digits of an id
+ * make beginnings that no other key of its partition has. Each partition also repeats the
+ * beginnings that all keys share.
  */
 const ENTRIES_PER_KEY = 4
 const ENTRIES_PER_PARTITION = 8
-/** An outline with fewer entries gives each up to this many times the bits of a key's filter. */
+/** An outline below its limit spends up to this many times `bitsPerKey` on each entry. */
 const BITS_FACTOR_MAX = 1.6
 /** More probes would make a flush slower, and save few reads. */
 const PROBES_MAX = 3
@@ -26,16 +27,16 @@ export function outlineHash(beginning: number, partition: number): number {
 }
 
 /**
- * Builds the outlines of a table's sections. An outline is a Bloom filter of the beginnings of the
- * section's keys, each hashed with its partition. A scan for a prefix asks it for each partition,
- * and reads blocks only where there may be keys. Pure.
+ * Builds the outlines of a table's sections. An outline is a Bloom filter of selected prefixes of
+ * the section's keys, their *beginnings*, each hashed with its partition. A scan for a prefix
+ * probes the outline for each partition, and reads blocks only where there may be keys. Pure.
  *
  * Long random keys have many beginnings that no other key has. So an outline takes only the first
- * `depth` beginnings of each key, with the highest depth at which it keeps its size.
+ * `depth` beginnings of each key, with the highest depth that keeps it within its size limit.
  */
 export class OutlineBuilder {
   private readonly beginnings: Beginnings
-  /** The hash of each entry, and its number among the beginnings of its key. */
+  /** The hash of each entry, and its rank: its index among the beginnings of its key. */
   private hashes = new Int32Array(4_096)
   private ranks = new Uint8Array(4_096)
   private length = 0
@@ -43,7 +44,7 @@ export class OutlineBuilder {
   private readonly counts = new Uint32Array(BEGINNINGS_MAX)
   private entriesMax = 0
   private partition = -1
-  /** Deeper beginnings are not even hashed, because the last outline had no space for them. */
+  /** Beginnings of higher rank are not even hashed: the previous outline had no space for them. */
   private depthMax = BEGINNINGS_MAX
 
   constructor(rules: readonly BeginningRule[]) {
@@ -102,7 +103,7 @@ function keepBelow(depth: number, ranks: Uint8Array, hashes: Int32Array, length:
   let kept = 0
   for (let i = 0; i < length; i += 1) {
     hashes[kept] = hashes[i]!
-    // The sign bit counts it. A branch would often be mispredicted.
+    // Adds 1 if the rank is below `depth`, by the sign bit. A branch would often be mispredicted.
     kept += (ranks[i]! - depth) >>> 31
   }
 }

@@ -4,9 +4,8 @@ import { KeyFilter } from './bloom-filter'
 /** The filter contains each key's prefixes of these lengths. */
 const LENGTHS: readonly number[] = [1, 2, 4, 8]
 /**
- * It also contains the prefixes that end with a separator, which is any character but a letter or
- * digit, as in `cart:42:apples`: at most `PARTS_MAX` of them, within the first `PARTS_BYTES_MAX`
- * bytes.
+ * It also contains the prefixes that end with a separator (any character but a letter or digit, as
+ * in `cart:42:apples`): at most `PARTS_MAX` of them, within the first `PARTS_BYTES_MAX` bytes.
  */
 const PARTS_MAX = 6
 const PARTS_BYTES_MAX = 64
@@ -16,7 +15,7 @@ const NO_KEY = Buffer.alloc(0)
 const PREFIXES_PER_KEY = 2
 const BITS_PER_PREFIX = 8
 const CELLS_MIN = 1_024
-/** Limits the filter to 2 MiB. With more cells than this it rules out fewer ranges. */
+/** Limits the filter to 2 MiB. With more cells than this, the filter has more false positives. */
 const CELLS_MAX = 1024 * 1024
 
 function prefixesOf(cells: number): number {
@@ -30,8 +29,9 @@ export function prefixFilterBytes(cells: number): number {
 /**
  * Tells whether a table may have keys in a range, so that scans can skip the table. Pure.
  *
- * It is a Bloom filter over some prefixes of each key. All keys of a range have a common prefix. If
- * the filter lacks any of that one's own prefixes, the table has no key of the range.
+ * It is a Bloom filter over selected prefixes of each key. All keys of a range share a common
+ * prefix. If any selected prefix of that common prefix is missing, the table has no key in the
+ * range.
  */
 export class PrefixFilter {
   /** Its memory in bytes, roughly. */
@@ -61,7 +61,7 @@ export class PrefixFilter {
   }
 
   /**
-   * @param beginning The prefix that all keys of the range share.
+   * @param prefix The prefix that all keys of the range share.
    * @returns false when there is certainly no key from `lower` to below `upper`.
    */
   mayHave(lower: Buffer, upper: Buffer | undefined, prefix: Buffer): boolean {

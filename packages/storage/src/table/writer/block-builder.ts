@@ -10,8 +10,8 @@ const TRAILER_BYTES_PER_CELL = 10
 const TRAILER_COUNTS_BYTES = 4
 
 /**
- * Collects the cells of one data block and encodes its payload, which `block` reads. Pure. A cell
- * allocates nothing.
+ * Collects the cells of one data block and encodes its payload, which `block.ts` reads. Pure.
+ * Adding a cell allocates nothing.
  */
 export class BlockBuilder {
   cells = 0

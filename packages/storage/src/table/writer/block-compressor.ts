@@ -4,11 +4,11 @@ import type { BlockCompression } from '../table-info'
 /** With 'deflate', a block is stored compressed if it shrinks to this share of its size. */
 const SHARE_MAX = 7 / 8
 /**
- * Like `SHARE_MAX`, for 'sampled'. Headers and keys alone shrink a block of small random values to
- * four fifths, which is not worth inflating it for each read.
+ * Replaces `SHARE_MAX` for 'sampled'. Compressing only headers and keys shrinks a block of small
+ * random values to four fifths, which is not worth inflating the block for each read.
  */
 const SAMPLED_SHARE_MAX = 2 / 3
-/** 'sampled' leaves larger blocks alone, because the event loop would have to inflate them. */
+/** 'sampled' does not compress larger blocks, because the event loop would have to inflate them. */
 const SAMPLED_BYTES_MAX = 64 * 1024
 /** 'sampled' begins to skip blocks after this many in a row have not shrunk enough. */
 const FAILURES_MIN = 4
@@ -19,8 +19,9 @@ const SKIPPED_MAX = 64
  * Decides which data blocks of one table are stored compressed.
  *
  * Compressing a block takes several times as long as merging its cells, whether it shrinks or not.
- * With 'sampled' each further failure doubles the number of blocks that are skipped, and the
- * first success ends the skipping: another partition or prefix may hold other data.
+ * So the mode 'sampled' skips blocks after several have failed to shrink. Each further failure
+ * doubles the number of skipped blocks, and the first success ends the skipping: another partition
+ * or prefix may hold other data.
  */
 export class BlockCompressor {
   private failures = 0

@@ -3,10 +3,7 @@ import type { DiskFile } from '@cassiopeia/env'
 const CHUNK_BYTES = 256 * 1024
 const NO_CHUNK = Buffer.alloc(0)
 
-/**
- * Chunks for output buffers that are used one after the other. Keeps as many as were in use at the
- * same time.
- */
+/** A pool of chunks for output buffers. It keeps as many as were ever in use at the same time. */
 export class OutputChunks {
   private readonly spare: Buffer[] = []
 

@@ -19,7 +19,7 @@ import type { WriterTools } from './writer-memory'
 
 const PROBES_MAX = 16
 
-/** The end of the table's file. */
+/** Appends frames to the table's file. `offset` is where the next frame will begin. */
 export interface FrameOutput {
   readonly offset: number
   /** Appends a frame. @returns its size. */
@@ -27,9 +27,9 @@ export interface FrameOutput {
 }
 
 /**
- * Writes all that format 2 has beside blocks. A section ends before the block whose entry would
- * make its piece of the index larger than a block. Then its pieces are written, and only its entry
- * in the top index stays in memory.
+ * Writes everything in a table of format 2 except the data blocks. The blocks are grouped into
+ * *sections*. A section ends before its piece of the index would grow larger than a block. Then its
+ * index, filter and outline are written, and only its entry in the top index stays in memory.
  */
 export class SectionWriter {
   private readonly index = new IndexPieceBuilder()
@@ -41,7 +41,7 @@ export class SectionWriter {
   private lowestKey: Buffer | undefined
   private highestKey: Buffer = Buffer.alloc(0)
 
-  /** @param tools The table's writer adds hashes and counts of cells. Each section takes them. */
+  /** @param tools `TableWriter` collects key hashes and cell counts here for each section. */
   constructor(
     private readonly output: FrameOutput,
     private readonly kind: TableKind,
@@ -68,7 +68,7 @@ export class SectionWriter {
     this.outline?.add(partition, key, from, to, shared)
   }
 
-  /** Notes the first or last key of a partition. No other can be the table's lowest or highest. */
+  /** Notes a partition's first or last key: only these can be the table's lowest or highest. */
   addBound(key: Buffer, from: number, to: number): void {
     const { lowestKey: lowest, highestKey: highest } = this
     if (lowest === undefined || compareBytes(key, from, to, lowest, 0, lowest.length) < 0) {
@@ -83,7 +83,7 @@ export class SectionWriter {
     this.index.endBlock(times)
   }
 
-  /** Ends the last section and writes the top index. @returns the offset of that. */
+  /** Ends the last section and writes the top index. @returns the offset of the top index. */
   finish(first: Position, last: Position): number {
     this.addBound(last.key, 0, last.key.length)
     this.endSection()

@@ -48,8 +48,8 @@ import { WriterMemory, type WriterTools } from './writer-memory'
 const DRAIN_BYTES = 1024 * 1024
 
 /**
- * Tables are synced in pieces of this size. Otherwise the next sync of the log would wait until the
- * disk has written a whole table.
+ * A table is synced each time this much was written. Otherwise the next sync of the log would wait
+ * until the disk has written a whole table.
  */
 const SYNC_BYTES = 1024 * 1024
 
@@ -61,11 +61,13 @@ export interface NewTable extends TableHeader {
 
 /**
  * Writes one table, cell by cell in order. `BlockBuilder` encodes the blocks, and `OutputBuffer`
- * collects them for the disk. In format 2, `SectionWriter` writes the pieces between them. In
- * format 1 a `KeyFilter` follows at the end, or for the delete log a locator, and then the index.
+ * collects them for the disk. In format 2, `SectionWriter` writes pieces of the index and filters
+ * between the blocks. In format 1 a `KeyFilter` (in a delete table, a `KeyLocator`) and the index
+ * follow at the end.
  *
- * Errors are the disk's own. After one only `abandon` may be called. A failed sync rejects with an
- * error of code 'ESYNC', whose cause is the disk's error: then it is unknown what the disk holds.
+ * Methods throw the disk's own errors, after which only `abandon` may be called. A failed sync
+ * rejects with code 'ESYNC', whose cause is the disk's error: then it is unknown what the disk
+ * holds.
  */
 export class TableWriter implements FrameOutput {
   cells = 0
@@ -88,13 +90,13 @@ export class TableWriter implements FrameOutput {
   /** This many bytes of the file have been synced. */
   private syncedBytes = 0
   private cellBytes = 0
-  /** Bytes of whole cells in each value file. */
+  /** For each value file, the total size of the cells that this table refers to there. */
   private readonly uses = new Map<ValueFileId, number>()
   private first: Position | undefined
   private lastPartition = 0
   private readonly minStamp = Buffer.alloc(STAMP_BYTES, 0xff)
   private readonly maxStamp = Buffer.alloc(STAMP_BYTES)
-  /** Milliseconds of the two stamps. */
+  /** The times of `minStamp` and `maxStamp`. */
   private minMs = STAMP_MS_MAX
   private maxMs = 0
 
@@ -157,8 +159,8 @@ export class TableWriter implements FrameOutput {
     const keyAt = at + CELL_HEADER_BYTES
     const keyEnd = keyAt + cellKeyLength(cell, at)
     if (this.cells === 0) this.begin(partition, cell, keyAt, keyEnd)
-    // The separator is the shortest prefix of the key that is above the previous key; empty in a
-    // new partition.
+    // The separator, a block's key in the index, is the shortest prefix of the key that is above
+    // the previous key. It is empty in a new partition.
     let separatorEnd = keyAt
     if (partition !== this.lastPartition) {
       if (partition < this.lastPartition) this.refuseOrder()
@@ -179,10 +181,7 @@ export class TableWriter implements FrameOutput {
     this.cells += 1
   }
 
-  /**
-   * Writes finished blocks. Wait for the promise before the next call; cells may be added
-   * meanwhile.
-   */
+  /** Writes finished blocks. Await it before the next `drain`; cells may be added meanwhile. */
   async drain(): Promise<void> {
     await this.output.drainTo(this.file)
     if (this.offset - this.syncedBytes < SYNC_BYTES) return
@@ -294,7 +293,7 @@ export class TableWriter implements FrameOutput {
     if (this.settings.filterBitsPerKey > 0) this.hashes.push(hash)
   }
 
-  /** Counts the whole cell to which a reference refers. @returns its size. */
+  /** Adds the size of the referenced cell to `uses`, and returns that size. */
   private noteUse(reference: Buffer, at: number): number {
     const { file, bytes } = locationOf(reference, at)
     this.uses.set(file, (this.uses.get(file) ?? 0) + bytes)
@@ -347,7 +346,7 @@ export class TableWriter implements FrameOutput {
     return encodeLocator(this.hashes.view(), this.blockCells.view())
   }
 
-  /** Only for `SectionWriter` and this class. @returns the size of the frame. */
+  /** Appends a frame and returns its size. Public only for `SectionWriter`. */
   pushFrame(kind: BlockKind, payload: readonly Buffer[], cells = 0): number {
     const payloadBytes = payload.reduce((sum, part) => sum + part.length, 0)
     const compressed = kind === BlockKind.data ? this.compressor.compress(payload[0]!) : undefined
@@ -371,10 +370,7 @@ export class TableWriter implements FrameOutput {
   }
 }
 
-/**
- * The time at which at least half of `cells` cells will have expired; 0 for never. Sorts
- * `expiries`.
- */
+/** When at least half of `cells` cells will have expired; 0 for never. Sorts `expiries`. */
 function halfExpired(expiries: Float64Array, cells: number): number {
   const half = Math.ceil(cells / 2)
   return expiries.length < half ? 0 : expiries.sort()[half - 1]!

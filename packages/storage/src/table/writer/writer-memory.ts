@@ -16,8 +16,8 @@ export interface WriterTools {
 }
 
 /**
- * Memory that the table writers of a job share. Each one reuses what earlier ones have released, so
- * that many small tables produce no more garbage than a large one.
+ * Memory that the table writers of a job share. Each writer reuses what earlier writers have
+ * released, so that many small tables produce no more garbage than one large table.
  */
 export class WriterMemory {
   readonly chunks: OutputChunks = new OutputChunks()
