@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs'
 
 export const IS_WINDOWS: boolean = process.platform === 'win32'
+export const IS_WINE: boolean = IS_WINDOWS && process.env.WINEPREFIX !== undefined
 
 /**
  * Returns `test` if the machine has what a test needs, and otherwise `test.skip`.

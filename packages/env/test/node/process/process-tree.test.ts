@@ -3,11 +3,13 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { testOnUnix } from '../../../../../test/needs'
+import { IS_WINE, testIf, testOnUnix } from '../../../../../test/needs'
 import { HAS_PROCESS_GROUPS, ProgramStopper } from '../../../src'
 import { killWindowsTree } from '../../../src/node/process/process-tree'
 
-test('program stopper: a shell has started a program: both end', async () => {
+const testWithTree = testIf(!IS_WINE, 'taskkill /t')
+
+testWithTree('program stopper: a shell has started a program: both end', async () => {
   const program = 'console.log(1); setInterval(() => {}, 1000)'
   const options = { shell: true, detached: HAS_PROCESS_GROUPS }
   // The second command keeps sh from replacing itself by the program.

@@ -154,7 +154,7 @@ export function answerCutoffs(
     (partition as number) < cutoffs.partitions &&
     view.rowOf(partition as number).holders.includes(view.ownIndex)
   if (!Array.isArray(partitions) || partitions.length === 0 || !partitions.every(isHeld)) {
-    throw new CassioError('CASSIO_INVALID', 'the request for fences is malformed')
+    throw new CassioError('CASSIO_INVALID', 'the request for repair cutoffs is malformed')
   }
   return { fencesMs: partitions.map((partition) => cutoffs.cutoffOf(partition)) }
 }
