@@ -216,8 +216,8 @@ export class MutationCoordinator {
     })
     const isUnknown = write.isSpread || core.mayBeApplied()
     // A cutoff never falls, so with these stamps that replica is lost for every later attempt.
-    const isFenced = causes.some(({ code }) => code === 'CASSIO_STAMP_OLD')
-    const code = isFenced ? 'CASSIO_STAMP_OLD' : failureCode(reason, causes, isUnknown)
+    const isBelowCutoff = causes.some(({ code }) => code === 'CASSIO_STAMP_OLD')
+    const code = isBelowCutoff ? 'CASSIO_STAMP_OLD' : failureCode(reason, causes, isUnknown)
     const details = { applied: isUnknown ? 'unknown' : 'none', causes } as const
     // A mutation reported as not applied never takes effect.
     if (isUnknown) this.keepHints(write)

@@ -25,6 +25,7 @@ const POLL_INTERVAL_MS = 20
 export interface SingleReplicaWrite {
   readonly requester: Requester
   readonly token: number
+  readonly level: ConsistencyCode
   readonly startedMs: number
   readonly deadlineMs: number
   readonly cell: Buffer
@@ -187,6 +188,7 @@ export class SingleReplicaWrites implements WriteSink {
     return {
       requester,
       token: this.tokens[number]!,
+      level: this.levels[number]!,
       startedMs: this.startsMs[number]!,
       deadlineMs: this.deadlinesMs[number]!,
       // The cell may lie in a page that is reused for other writes.

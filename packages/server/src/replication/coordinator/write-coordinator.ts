@@ -245,13 +245,12 @@ export class WriteCoordinator implements WriteSink {
    * Makes an operation of a write that this node's store has not answered, or has just answered.
    */
   private takeOver(single: SingleReplicaWrite): WriteOperation {
-    const { requester, token, startedMs, deadlineMs, cell } = single
+    const { requester, token, level, startedMs, deadlineMs, cell } = single
     const { shared } = this
     const key = cellKey(cell, 0)
     const hash = keyHash(key, 0, key.length)
     const partition = partitionOfKeyAt(key, 0, key.length, hash, shared.view!.table.partitionBits)
-    const { ONE } = ConsistencyLevel
-    const write = this.open(requester, token, ONE, deadlineMs, cell, 0, partition, hash)
+    const write = this.open(requester, token, level, deadlineMs, cell, 0, partition, hash)
     write.startedMs = startedMs
     write.core.sent(0)
     shared.watch(write, deadlineMs)
