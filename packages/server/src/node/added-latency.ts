@@ -26,7 +26,7 @@ export function withAddedLatency(
   return Object.assign(Object.create(network), { dial, listen: network.listen.bind(network) })
 }
 
-/** Returns a test of whether the member at an address is in another datacenter by now. */
+/** Returns a live test of whether the member at an address is in another datacenter. */
 function farness(address: Address, view: () => ClusterView | undefined): () => boolean {
   const text = formatAddress(address)
   return () => {

@@ -177,7 +177,7 @@ export class Lifecycle {
     await parts.spare.close()
     if (this.isRefused && parts.settings.rejoin) {
       const { latest } = services.membership
-      // A node without a map may be refused again and again, so its supervisor sets the pace.
+      // A node without a map may be refused again and again, so its supervisor must restart it.
       this.willRejoin = (await loadRejoin().noteDeparture(parts, latest)) && latest !== undefined
     }
     try {
@@ -191,9 +191,7 @@ export class Lifecycle {
   }
 }
 
-/**
- * Requests in flight get this much time. Supervisors kill a node that takes 10 s or more to stop.
- */
+/** Requests in flight get this much time. Supervisors may kill a node after only 10 s. */
 const ANSWERS_MS_MAX = 3_000
 /** Clients get this much time to close their connections. */
 const GOODBYES_MS_MAX = 500
@@ -262,17 +260,13 @@ interface RegularWorkParts {
   readonly tls: NodeTls | undefined
 }
 
-/**
- * Starts everything that a node does at intervals, except its heartbeats. @returns a timer that
- * ends all of it.
- */
+/** Starts all periodic work except heartbeats. @returns a timer that cancels all of it. */
 function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
   const { time, identity, counters, members, reports, files, access } = parts
   const every = (intervalMs: number, toleranceMs: number, run: (lateMs: number) => void) =>
     timer.add({ intervalMs: () => intervalMs, toleranceMs, run })
   const work = [
-    // This runs twice a second if other work wakes the node that often, and otherwise once a
-    // second.
+    // Twice a second if other work wakes the node that often, and otherwise once a second.
     every(500, 500, () => members.tick()),
     every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
     every(1_000, 500, () => identity.diskMark.tick(time.nowMs, counters.cellsTaken)),

@@ -10,9 +10,9 @@ import type { MembersService } from '../cluster/members/members-service'
 import type { Membership } from '../cluster/topology/membership'
 import { localMap } from './compat/local-map'
 
-/** How long a node waits for the leader, and then for its map. A cut must not hold clients up. */
+/** The wait for the leader, and then for its map. A broken link must not hold clients up. */
 const LATEST_WAIT_MS = 1_000
-/** Further tables are left out beyond this size, so that the answer fits in a frame. */
+/** Placement tables beyond this size are left out, so that the answer fits in a frame. */
 const TABLES_BYTES_MAX = 4 * 1024 * 1024
 
 export interface MapCallParts {
@@ -21,9 +21,9 @@ export interface MapCallParts {
   readonly members: Pick<MembersService, 'answer'>
 }
 
-/** Answers the call 'map' of a node whose cluster has formed. */
+/** Answers the call 'map', by which clients fetch the cluster map. The cluster must exist. */
 export class MapCall {
-  /** The leader is asked once at a time. Calls that arrive meanwhile share the next question. */
+  /** Only one request to the leader runs at a time. Later calls share the `next` request. */
   private asking: Promise<void> | undefined
   private next: Promise<void> | undefined
 
@@ -60,7 +60,7 @@ export class MapCall {
   }
 }
 
-/** Returns what a client gets of a map. Pure. */
+/** Returns the form of the cluster map that a client gets. Pure. */
 export function mapForClient(
   map: ClusterMap,
   ownDatacenter: string,

@@ -74,7 +74,7 @@ export interface NodeCallsParts {
   readonly membership: Membership
   readonly gossip: Pick<GossipService, 'states'>
   readonly store: CellStore
-  /** The most bytes of cells in a page for another node. */
+  /** The most bytes of cells in one page of a scan for another node. */
   readonly pageBytes: number
   readonly repair: RepairService
   readonly serial: SerialService
@@ -97,7 +97,7 @@ const CATCH_UP_MS = 2_000
 /** The audit log truncates longer descriptions of a change of members. */
 const DESCRIPTION_LENGTH_MAX = 4_096
 
-/** Serves control calls of clients and of other nodes. */
+/** Dispatches control calls (named remote calls) of clients and other nodes to the services. */
 export class NodeCalls {
   private readonly explainer: Explainer
   private readonly scanner: Scanner
@@ -170,7 +170,7 @@ export class NodeCalls {
     return this.parts.leases.answer(method, params, deadlineMs, login)
   }
 
-  /** Ends a profile, a changed log level, and the pins. */
+  /** Ends a running profile, a changed log level, and the snapshots that backups have pinned. */
   close(): void {
     this.diagnostics?.close()
     this.cuts?.close()
@@ -195,10 +195,7 @@ export class NodeCalls {
     return this.parts.members.answer(method, params, '', deadlineMs)
   }
 
-  /**
-   * Records why a node cannot join, so that its operators see the reason on each member that it has
-   * asked.
-   */
+  /** Serves a join, and records why it failed, so that this member's status shows the reason. */
   private async join(params: unknown, deadlineMs: number): Promise<unknown> {
     const { members, node } = this.parts
     const { address } = (params ?? {}) as { readonly address?: unknown }
@@ -213,7 +210,7 @@ export class NodeCalls {
     }
   }
 
-  /** Serves calls that count as requests. @returns undefined for all others. */
+  /** Serves the calls that count in request metrics. @returns undefined for all others. */
   private serveCounted(
     view: ClusterView,
     method: string,
@@ -282,7 +279,7 @@ export class NodeCalls {
     return answerTransaction({ run }, params, options, elsewhere)
   }
 
-  /** Serves an operation that a node outside the home has forwarded. */
+  /** Serves an atomic operation that a node outside the home datacenters has forwarded. */
   private atHome(from: string, params: unknown, deadlineMs: number): Promise<unknown> {
     const { serial } = this.parts
     if (serial.home === undefined) {
@@ -388,8 +385,8 @@ export class NodeCalls {
   }
 
   /**
-   * Returns the map by which to serve a call about partitions. It is not older than the caller's,
-   * and these partitions have the same replicas in both.
+   * Returns the view by which to serve a call about partitions. Its map is not older than the
+   * caller's, and these partitions have the same replicas in both maps.
    * @throws CassioError CASSIO_STALE_MAP.
    */
   private async viewFor(params: unknown): Promise<ClusterView> {
@@ -414,7 +411,7 @@ function partitionsOf(view: ClusterView, params: unknown): readonly number[] {
   return [partitionOfKey(key, view.table.partitionBits)]
 }
 
-/** Leaves out the keys that the caller may not read. A truncated key is judged by its beginning. */
+/** Leaves out the keys that the caller may not read. Truncated keys are checked as they are. */
 function readableKeys(
   report: HotKeysReport,
   { permissions }: Login,
@@ -424,7 +421,7 @@ function readableKeys(
   return { ...report, keys: keys.map((hot) => withKeyspaceName(hot, map)) }
 }
 
-/** Shows a key as its users know it. */
+/** Replaces a key's internal keyspace prefix by the name of the keyspace. */
 function withKeyspaceName(hot: HotKey, map: Pick<ClusterMap, 'keyspaces'>): HotKey {
   if (!isKeyspaceKey(hot.key)) return hot
   const keyspace = keyspaceById(map, keyspaceIdOfKey(hot.key))?.name ?? '(purged)'

@@ -69,8 +69,9 @@ import type { NodeTracing } from '../services/traces/node-tracing'
 import { SpareSpace } from './spare-space'
 
 /**
- * No scan looks for a prefix of colocated keys, so one beginning is enough to skip them. As text,
- * their binary names would take 5 bytes each in the outlines of tables.
+ * Chooses the key prefixes for each table's outline, a Bloom filter that lets scans skip it. No
+ * scan looks for colocated keys (the elements of large collections), so one prefix covers them all.
+ * Treated as text, their binary names would take 5 bytes each in the outlines.
  */
 const BEGINNINGS: readonly BeginningRule[] = [
   { prefix: Buffer.alloc(0), lengths: [], text: true },
@@ -94,7 +95,7 @@ export interface NodeParts {
   readonly turnClock: TurnClock
   readonly counters: Counters
   readonly repairState: RepairState
-  /** The record `keyspaces`, as the node has found it at its start. */
+  /** From the file `keyspaces` at the start: the keyspace id for each keyspace number. */
   readonly blocks: ReadonlyMap<number, number>
   readonly heldTombstones: HeldTombstones
   readonly carrier: HintTransport
@@ -170,8 +171,8 @@ function logMemory({ totalBytes, source, shares, problem }: MemoryPlan, logger: 
 }
 
 /**
- * Returns the settings, completed by those that determine how data is stored. A node that was not
- * among the founding members gets them from the cluster.
+ * Completes the settings with the data layout (partition bits and replication factor). A node that
+ * is not a founding member gets the layout from the cluster.
  */
 async function resolveLayout(
   given: NodeSettings,
@@ -200,7 +201,7 @@ async function resolveLayout(
   }
 }
 
-/** A default is no claim: after `members --place`, a node may restart with its old options. */
+/** Defaults count as not given, so a node may restart with its old options after `--place`. */
 function givenPlace({ datacenter, rack }: NodeSettings): GivenPlace {
   return {
     ...(datacenter !== DEFAULT_DATACENTER && { datacenter }),
@@ -254,7 +255,7 @@ async function openParts(
   const carrier = new HintTransport(time, ports.buggify, store, remoteRate)
   try {
     const tracing = openTracing(settings, identity, ports, counters)
-    // A node that has confirmed a level must never announce less.
+    // A node that has stored a feature level must never announce a lower one.
     checkFeatureLevelMax(dataDirectory, store.featureLevel, settings.featureLevelMax)
     await identity.commit()
     await purges.save()
@@ -373,7 +374,6 @@ function partitionsMaxOf({ partitionBits }: NodeSettings): number {
   return keyspacesMaxOf(partitionBits) * 2 ** partitionBits
 }
 
-/** Opens a node's store with the settings that concern it. */
 export function openNodeStore(
   settings: NodeSettings,
   ports: Ports,

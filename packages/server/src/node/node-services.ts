@@ -51,7 +51,7 @@ import { StartGate } from './start-gate'
 /** How long this node waits for a cluster map that another node already has. */
 const CATCH_UP_MS = 2_000
 
-/** The node's callbacks for its services. These must not call them while they are being built. */
+/** The node's callbacks for its services. A service must not call them from its constructor. */
 export interface ServicesOwner extends AcceptorOwner, MembershipOwner, HealthSource {
   onClientCall: NodeContext['call']
 }

@@ -46,13 +46,13 @@ import { HeldConnection } from './start-gate'
  * One node. `NodeParts` are its data, `NodeServices` run on them, and `Lifecycle` starts and stops
  * both. This class passes connections, messages of peers and new cluster maps to the services:
  *
- * - `transport/` carries framed messages: `Acceptor` accepts connections, `Membership` dials the
- *   peers;
- * - `native/`, `redis/` and `http/` serve clients, `coordinator/` carries out their requests, and
- *   `replica/` serves other coordinators;
- * - `gossip/` finds out which nodes are live, `topology/` maps partitions to them, and the store
- *   keeps the cells;
- * - `hints/` keeps writes for replicas that missed them, and `repair/` makes replicas equal.
+ * - `base/transport/` carries framed messages, and its `Acceptor` accepts connections;
+ * - `protocols/` serves clients: the native protocol, Redis and HTTP;
+ * - in `replication/`, `coordinator/` carries out their requests, `replica/` serves other
+ *   coordinators, `hints/` keeps writes for replicas that missed them, and `repair/` makes replicas
+ *   equal;
+ * - in `cluster/`, `gossip/` finds out which nodes are live, and `topology/` dials the peers and
+ *   maps partitions to them.
  *
  * It has no state outside the instance, so many nodes can run in one process.
  */
@@ -135,7 +135,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.services.members.watch.progress
   }
 
-  /** Whether this node leads the voters that decide on changes of members. */
+  /** Whether this node leads the voters: the Raft group that decides on the cluster map. */
   get leadsVoters(): boolean {
     return this.membership.changes.authority.isLeader
   }
@@ -182,8 +182,8 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   /**
    * Stops the node. It notifies clients and other nodes, accepts no more requests, and answers
-   * those in flight. After 3 s the rest gets CASSIO_CLOSED. Then it makes everything durable that
-   * was accepted, and releases the port and the data. Idempotent.
+   * those in flight; after 3 s the remaining ones get CASSIO_CLOSED. Then it makes all accepted
+   * writes durable, and releases the port and the data. Idempotent.
    */
   close(): Promise<void> {
     return this.lifecycle.close()

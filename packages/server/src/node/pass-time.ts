@@ -12,17 +12,17 @@ import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { NodeContext } from '../services/keys/node-context'
 
 /**
- * Serves the call 'pass-time'. Fencing tokens are stamps, so a cluster whose clocks are behind
- * those of the cluster that gave out restored tokens would give new holders lower ones. Its stamp
- * time then continues from behind those tokens, as it does after a clock was set back. The wall
- * clocks, by which values expire, stay as they are.
+ * Serves the call 'pass-time', which moves the cluster's stamp clock past a given time. A restore
+ * needs it: fencing tokens of locks are stamps, so a cluster whose clocks are behind the restored
+ * tokens would give new holders lower tokens. The stamp clock then runs ahead, as it does after a
+ * clock was set back. The wall clocks, by which values expire, stay as they are.
  */
 
-/** A client waits for a time that is no further ahead, and the stamps are not moved. */
+/** If the time is at most this far ahead, the client waits for it and no clock is moved. */
 const WAITED_MS_MAX = 5_000
 /**
- * Stamps never go back, and while they are ahead, writes with a client's `timestamp` lose. So they
- * are moved no further ahead of the wall clock than this, which covers a wrong time zone.
+ * Stamps never go back, and while they are ahead, writes with a client's `timestamp` lose. So
+ * stamps are moved at most this far ahead of the wall clock, which covers a wrong time zone.
  */
 const MOVED_MS_MAX = 25 * 3_600_000
 const ANSWER_MS = 2_000
@@ -34,7 +34,7 @@ export interface PassTimeParts {
 }
 
 /**
- * Answers a client. A member that is down follows the others when it returns.
+ * Answers a client. A member that is down catches up with the others when it returns.
  * @throws CassioError CASSIO_FORBIDDEN or CASSIO_REFUSED if the stamps would have to move.
  */
 export async function passTime(
@@ -69,7 +69,7 @@ export function passOwnTime(parts: PassTimeParts, params: unknown): PassTimeAnsw
   return { stampTimeMs: Math.floor(stamper.hybridMs), isSettled }
 }
 
-/** Nodes whose clocks are wrong give no stamps, and do not count. */
+/** Asks all live members to pass `ms`. Those with wrong clocks give no stamps, and are ignored. */
 async function askAll(parts: PassTimeParts, view: ClusterView, ms: number) {
   const ask = async (seat: number) => {
     if (seat === view.ownIndex) return passOwnTime(parts, { ms })

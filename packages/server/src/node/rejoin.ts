@@ -36,11 +36,10 @@ interface LeftRecord {
   readonly isErasing: boolean
 }
 
-/** The pause before the cluster is asked again. */
 const ASK_EVERY_MS = 1_000
 
 /**
- * The records that are deleted. A name also stands for `NAME.aside` and the like. `recovery` stays,
+ * The record files to delete, including variants such as `NAME.aside`. The file `recovery` stays,
  * so that a `--recover` that is still in the settings does not work a second time.
  */
 const RECORDS: readonly string[] = [
@@ -159,7 +158,7 @@ async function askVerdict(joining: Joining, own: FormerMember): Promise<Verdict>
   return judgeDeparture(own, { map, isMoving: move !== null })
 }
 
-/** Deletes the node's files. While any data is left, so is the identity, whose id is banned. */
+/** Deletes the node's files, the identity last, so that leftover data keeps its banned id. */
 async function erase(disk: Disk, directory: string): Promise<void> {
   const hinted = (await listFolder(disk, `${directory}/hints`)).filter((id) => HINTED.test(id))
   for (const folder of ['commit-log', 'tables', ...hinted.map((id) => `hints/${id}`)]) {
@@ -183,7 +182,7 @@ async function removeAll(
   await syncDirectory(disk, folder)
 }
 
-/** Creates a missing folder, as the next start would. */
+/** Lists a folder. If it is missing, creates it, as the next start would. */
 async function listFolder(disk: Disk, folder: string): Promise<string[]> {
   await disk.makeDirectory(folder)
   return disk.list(folder)

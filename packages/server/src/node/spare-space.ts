@@ -2,10 +2,7 @@ import type { Disk, Logger, Timer, Timers } from '@cassiopeia/env'
 import { isDiskFull } from '@cassiopeia/env'
 import { removeIfThere } from '@cassiopeia/storage'
 
-/**
- * Enough for a lock, a few records and the beginning of a log, whatever size the disk's blocks
- * have.
- */
+/** Enough for a lock, a few records and the start of a log, with any size of disk blocks. */
 const SPARE_BYTES = 256 * 1024
 const RETRY_MS = 10_000
 
@@ -16,9 +13,9 @@ export interface SparePorts {
 }
 
 /**
- * A file of zeros in a node's data directory. If the disk has been filled to the last byte, a node
- * that starts deletes this file. So it has space for the little that it must write, first of all
- * its lock, and its data can be read again.
+ * A file of zeros that reserves space in a node's data directory. If the disk is completely full, a
+ * starting node deletes this file. That frees space for the little that the node must write, first
+ * of all its lock, so that its data can be read again.
  */
 export class SpareSpace {
   private readonly path: string
@@ -66,7 +63,7 @@ export class SpareSpace {
         await file.close()
       }
     } catch (error) {
-      // Nothing depends on the file now. A part of it is better than nothing.
+      // Nothing depends on the file now, and a partial file stays: it is better than none.
       logger.debug('no spare space yet', { reason: (error as Error).message })
       if (!this.closed) this.timer = timers.after(RETRY_MS, () => this.keep())
     }

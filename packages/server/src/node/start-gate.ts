@@ -3,14 +3,14 @@ import type { CassioError } from '@cassiopeia/protocol'
 import type { InboundConnection } from '../base/transport/inbound-connection'
 
 /**
- * The gate opens this long after the port, even if the node is not ready. A restart takes a few
- * round trips, and a node that needs longer should answer with an error that says what it lacks.
+ * The gate opens this long after the node begins to listen, even if it is not ready. A restart
+ * takes a few round trips; a node that needs longer should answer with an error that says why.
  */
 const CLOSED_MS_MAX = 5_000
 const POLL_INTERVAL_MS = 5
 
 /**
- * Lets the requests of Redis and HTTP clients wait while a node that has just started reaches the
+ * Holds the requests of Redis and HTTP clients while a node that has just started connects to the
  * others. Unlike the SDK, these clients do not try another node. The gate opens once, for good.
  */
 export class StartGate {
@@ -31,7 +31,7 @@ export class StartGate {
   }
 
   get isOpen(): boolean {
-    // While requests wait, only the timer opens the gate, so that no later one overtakes them.
+    // While requests wait, only the timer opens the gate, so that no new request overtakes them.
     if (!this.hasOpened && this.waiting.size === 0) this.hasOpened = this.isDue()
     return this.hasOpened
   }

@@ -8,7 +8,7 @@ const FACTOR_DEFAULT = 3
 export interface ClusterLayout {
   /** The options of all nodes. */
   readonly options: Partial<NodeOptions>
-  /** By index: the datacenter of each node, if the cluster has several. */
+  /** By node index: its datacenter, if the cluster has several. */
   readonly datacenters: readonly (string | undefined)[]
 }
 
@@ -40,7 +40,7 @@ export class NodeSites {
     this.names = layout.datacenters.map((name) => name ?? layout.options.datacenter)
   }
 
-  /** Returns a node's options. Without a datacenter, a new node is in that of the first one. */
+  /** Returns a node's options with its datacenter, which defaults to that of the first node. */
   place(index: number, changes: Partial<NodeOptions>): Partial<NodeOptions> {
     const datacenter = changes.datacenter ?? this.names[index] ?? this.names[0]
     this.names[index] = datacenter

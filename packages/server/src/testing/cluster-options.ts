@@ -10,8 +10,9 @@ export interface ClusterOptions {
   /** How many nodes to start. 1 to 100; default 3. */
   readonly nodes?: number
   /**
-   * How many nodes to start in each datacenter instead, as in `{ east: 3, west: 3 }`. The first is
-   * the home, and each has up to three replicas, unless `node.home` or `node.replicas` say otherwise.
+   * Instead of `nodes`: how many nodes to start in each datacenter, as in `{ east: 3, west: 3 }`.
+   * The first datacenter is the home, and each has up to three replicas, unless `node.home` or
+   * `node.replicas` say otherwise.
    */
   readonly datacenters?: Readonly<Record<string, number>>
   /**
@@ -29,7 +30,7 @@ export interface SimulatedClusterOptions extends ClusterOptions {
   readonly latencyMs?: number
   /** The same seed replays the same run. Default 1. */
   readonly seed?: number | string
-  /** 'drawn' lets the seed lower thresholds and switch shortcuts off. Default: as in production. */
+  /** 'drawn' lets the seed lower thresholds and disable fast paths. Default: as in production. */
   readonly tuning?: TuningChoice | undefined
   /**
    * Inside `run` and `advance`, `setTimeout` and the like use virtual time, and that time waits for

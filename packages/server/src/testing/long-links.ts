@@ -2,7 +2,7 @@ import type { Simulation } from '@cassiopeia/env'
 
 /** The links between the datacenters of a simulation: their latency, cuts and traffic. */
 export class LongLinks {
-  /** By the name of the process. */
+  /** The datacenter of each process, by the process's name. */
   private readonly sites = new Map<string, string>()
 
   constructor(
@@ -19,7 +19,7 @@ export class LongLinks {
     }
   }
 
-  /** Cuts the links between a datacenter and the processes that are in any other now. */
+  /** Cuts the links between a datacenter and all processes that are now in other datacenters. */
   cut(datacenter: string, direction: 'both' | 'out' | 'in'): void {
     for (const [inside, outside] of this.pairs(datacenter, undefined)) {
       if (direction !== 'in') this.simulation.cut(inside, outside, 'one-way')

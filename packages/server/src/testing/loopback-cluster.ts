@@ -17,10 +17,7 @@ import { warnOfNodeOptions } from './cluster-options'
 import { MemberChanges } from './member-changes'
 import { until } from './until'
 
-/**
- * Another process may take a port between choosing and using it. Then the start is repeated, up to
- * this many times.
- */
+/** Limits retries of a start. Another process may take a port between choosing and using it. */
 const ATTEMPTS_MAX = 5
 
 /** Real nodes on loopback, all in this process. Created by `startCluster`. */
@@ -28,10 +25,7 @@ export class LoopbackCluster {
   private readonly nodes: (Node | undefined)[] = []
   /** The addresses of all nodes, HOST:PORT, by index. */
   readonly contactPoints: readonly string[]
-  /**
-   * Changes the members: everything that `add`, `drain`, `remove` and `replace` do, and all other
-   * changes.
-   */
+  /** All changes of members, including those of `add`, `drain`, `remove` and `replace`. */
   readonly members: MemberChanges
 
   private constructor(
@@ -201,7 +195,7 @@ async function freeAddresses(count: number, { network }: Ports): Promise<string[
   return listeners.map((listener) => formatAddress(listener.address))
 }
 
-/** Writes nothing at any level, but has one, so that a tested program may call `logLevel`. */
+/** A silent logger that still has a level, so that a tested program may call `logLevel`. */
 function quietLogger(): Logger {
   const levelControl = { usual: 'silent', level: 'silent' } as const
   const logger: Logger = { ...silentLogger, levelControl: { ...levelControl }, child: () => logger }

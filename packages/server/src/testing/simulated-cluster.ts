@@ -26,10 +26,7 @@ export class SimulatedCluster {
   readonly simulation: Simulation
   /** The addresses of all nodes, HOST:PORT, by index. */
   readonly contactPoints: readonly string[]
-  /**
-   * Changes the members: everything that `add`, `drain`, `remove` and `replace` do, and all other
-   * changes.
-   */
+  /** All changes of members, including those of `add`, `drain`, `remove` and `replace`. */
   readonly members: MemberChanges
   private readonly founders: string[]
   private readonly machines: SimProcess[]
@@ -45,8 +42,8 @@ export class SimulatedCluster {
     this.options = layout.options
     this.sites = new NodeSites(layout)
     this.longLinks = new LongLinks(this.simulation, latencyMs)
-    // These names exist only in the simulation. So a client without its ports cannot reach a real
-    // cluster.
+    // These host names exist only in the simulation, so a client that was not given `clientPorts`
+    // cannot reach a real cluster by mistake.
     this.machines = layout.datacenters.map((_, index) => this.newMachine(index))
     this.founders = this.machines.map(addressOf)
     this.contactPoints = [...this.founders]
@@ -118,8 +115,9 @@ export class SimulatedCluster {
   }
 
   /**
-   * The ports of a client on its own machine: `new CassioClient({ ports, … })`.
-   * @param datacenter Where the machine stands. Without one it is near all nodes, and never cut off.
+   * Returns the simulated I/O for a client on its own machine: `new CassioClient({ ports, … })`.
+   * @param datacenter Where the machine stands. Without one it is near all nodes, and never cut
+   * off.
    */
   clientPorts(name = 'client', datacenter?: string): Ports {
     if (datacenter !== undefined) this.longLinks.place(name, datacenter)
@@ -354,7 +352,7 @@ function processorCost(factor: number): ProcessorCost {
   return { eventMs: 0.01 * factor, kibMs: 0.002 * factor, stepMs: 0.001 * factor }
 }
 
-/** The steps that a node has done. A request that it refuses costs one. */
+/** The node's work so far, in units of simulated processor cost. A refused request costs one. */
 function stepsOf(counters: Counters): number {
   const { requests, reads, writes, cellsTaken, serialReads, serialWrites } = counters
   return requests + 4 * (reads + writes) + 3 * cellsTaken + 100 * (serialReads + serialWrites)

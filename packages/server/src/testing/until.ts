@@ -2,7 +2,7 @@ import type { Timers } from '@cassiopeia/env'
 
 const POLL_INTERVAL_MS = 2
 
-/** Resolves when `condition` returns true. It is called regularly. */
+/** Polls `condition`, and resolves when it returns true. */
 export function until(timers: Timers, condition: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const poll = (): void => {

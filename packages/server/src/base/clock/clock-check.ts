@@ -2,39 +2,34 @@ import type { Clock } from '@cassiopeia/env'
 import { CassioError, formatDuration } from '@cassiopeia/protocol'
 import type { ClockWatch } from './clock-watch'
 
-/** Describes a problem with the wall clock of this node's machine. */
 export interface ClockProblem {
-  /**
-   * The clock shows a time before this program was made, as it does after a start without a
-   * battery.
-   */
+  /** The clock shows a time before this program was built, as after a boot without a battery. */
   readonly isUnset: boolean
   /**
-   * Milliseconds by which the clock is ahead of most others; negative if it is behind. If it was
-   * never set, and no other node has reported yet: its distance from the earliest time that can be
-   * right.
+   * Milliseconds by which the clock is ahead of most others; negative if it is behind. If the clock
+   * was never set and no other node has reported yet, it is compared with the earliest time that
+   * can be right.
    */
   readonly aheadMs: number
   /** When the problem began, by the monotonic clock. */
   readonly sinceMs: number
   /**
-   * 'all': the node serves nothing. 'writes': as many clocks agree with this one as disagree, so it
-   * is uncertain which are right, and reads continue.
+   * 'all': the node serves nothing. 'writes': as many clocks agree with this node's as disagree, so
+   * it is uncertain which are right, and reads continue.
    */
   readonly refuses: 'all' | 'writes'
 }
 
 const YEAR_MS = 365.2425 * 24 * 3_600_000
 
-/** The advice for an operator whose node has a wrong clock. */
 export const CLOCK_ADVICE =
   'Set the clock of its machine, best by NTP (timedatectl set-ntp true). The node then serves again without a restart.'
 
 /**
- * Checks whether the wall clock can be right. Values expire by it. A node with a wrong clock would
- * return expired values, and write values that are already expired for all other nodes.
+ * Checks whether the wall clock can be right. Expiry depends on that clock: a node with a wrong
+ * clock would return expired values, and write values that are already expired for all other nodes.
  *
- * A clock is wrong if it shows a time before this program was made, or if most clocks of the
+ * A clock is wrong if it shows a time before this program was built, or if most clocks of the
  * cluster show another time. Newer data on the node's own disk proves nothing: it may be from a
  * time when the clock was ahead.
  */

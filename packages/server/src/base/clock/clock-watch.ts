@@ -1,8 +1,7 @@
 /** A node's report of its clocks. */
 export interface ClockReading {
-  /** The time on its wall clock. */
   readonly wallMs: number
-  /** The time by which it gives stamps, and checks those of others: see `StampTime`. */
+  /** The time by which the node issues stamps, and checks those of others: see `StampTime`. */
   readonly stampTimeMs: number
 }
 
@@ -29,11 +28,11 @@ export function readingAfter({ wallMs, stampTimeMs }: ClockReading, ms: number):
 }
 
 interface Peer {
-  /** By how much its wall clock is ahead of this node's. */
+  /** By how much the peer's wall clock is ahead of this node's. */
   readonly wallAheadMs: number
   /** By how much this node's stamp time is ahead of the peer's. */
   readonly aheadMs: number
-  /** Its wall clock was never set, so it is ignored. */
+  /** The peer's wall clock was never set, so its report is ignored. */
   readonly isUnset: boolean
 }
 
@@ -51,10 +50,10 @@ export interface ClockVerdict {
 }
 
 /**
- * Compares this node's clocks with those of the other nodes, by their reports. Pure.
+ * Compares this node's clocks with those that the other nodes report. Pure.
  *
  * A clock that is ahead of most others counts as wrong, even if it shows the real time. Other
- * replicas would refuse its stamps, while the node that has given them would keep them.
+ * replicas would refuse its stamps, while the node that has issued them would keep the cells.
  */
 export class ClockWatch {
   /**
@@ -66,7 +65,7 @@ export class ClockWatch {
   verdict: ClockVerdict | undefined
   /** The number of other nodes. */
   private others = 0
-  /** Whether the clock has jumped since the start. */
+  /** Whether the wall clock has jumped since the node started. */
   jumped = false
   private readonly peers = new Map<string, Peer>()
   /** Whether this node's own clock was never set. */
@@ -98,14 +97,15 @@ export class ClockWatch {
   }
 
   /**
-   * Takes a peer's report about its clocks. It counts until this node's clock jumps, even if the
-   * peer has gone.
+   * Records a peer's report of its clocks. The report counts until this node's clock jumps, even if
+   * the peer has gone.
    *
-   * A late report looks like one of a slow clock. So a report is ignored if its delay alone could
-   * make the peer seem too far behind, and the peer's earlier report stays.
+   * A delayed report looks like the report of a slow clock. So a report is ignored if its delay
+   * alone could make the peer seem too far behind; the peer's earlier report then stays.
    *
    * @param theirs A lower bound for what the peer's clocks show now.
-   * @param doubtMs By how much they may be further, because the report's delay is uncertain.
+   * @param doubtMs How much later the peer's clocks may be, because the report's delay is
+   * uncertain.
    * @returns the peer's stamp time if this node must continue from there. Usually undefined.
    */
   observe(peer: string, theirs: ClockReading, own: ClockReading, doubtMs = 0): number | undefined {
@@ -155,17 +155,18 @@ export class ClockWatch {
     return isUnset || wallAheadMs > upperMs + limitMs || wallAheadMs < lowerMs - limitMs
   }
 
-  /** Whether a peer seems too far behind, but may be near enough. */
+  /** Whether a peer seems too far behind, but the report's delay could explain that. */
   private isInDoubt(behindMs: number, doubtMs: number): boolean {
     const limitMs = this.toleranceMs / 2
     return behindMs > limitMs && behindMs - doubtMs <= limitMs
   }
 
   /**
-   * Whether the peer has stamps that this node would refuse, for one of two reasons:
+   * Whether this node must advance its stamp time to the peer's, because it would otherwise refuse
+   * the peer's stamps. There are two cases:
    *
-   * - The peer's clock was ahead. It gives no stamps until others have followed its stamp time. So
-   *   they must follow well before they would refuse its stamps.
+   * - The peer's clock was ahead. The peer issues no stamps until the others have followed its
+   *   stamp time. So they must follow well before they would refuse its stamps.
    * - This node's clock is behind. It serves nothing then, but must still take writes as a replica.
    */
   private mustFollow(theirs: ClockReading, own: ClockReading): boolean {
@@ -177,7 +178,7 @@ export class ClockWatch {
     )
   }
 
-  /** Whether a wall clock that is this far ahead of this node's is not ahead of most known ones. */
+  /** Whether a wall clock `wallAheadMs` ahead of this node's is not far above the median. */
   private isRight(wallAheadMs: number): boolean {
     return wallAheadMs - this.middle().lowerMs <= this.toleranceMs / 2
   }
@@ -198,8 +199,8 @@ export class ClockWatch {
   }
 
   /**
-   * Returns how far the two middle ones of all known wall clocks are ahead of this node's clock,
-   * which is one of them. Both are the same clock if their number is odd.
+   * Returns the lower and upper median of all known wall clocks, including this node's, as offsets
+   * from this node's clock. Both are the same if the number of clocks is odd.
    */
   private middle(): { readonly lowerMs: number; readonly upperMs: number } {
     const walls = this.withTime().map((peer) => peer.wallAheadMs)

@@ -7,12 +7,12 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Issues stamps that always rise on this node, whatever its wall clock does. Each one is above
- * every stamp that the node has seen. Pure.
+ * A hybrid logical clock. It issues stamps that always rise on this node, whatever the wall clock
+ * does, and that are above every stamp that the node has seen. Pure.
  *
- * No stamp is issued beyond a reserved time. The owner writes a reservation to disk before it
- * grants it, and a restarted node begins above the last one. So no stamp is issued twice, even if
- * the clock was set back meanwhile.
+ * No stamp is issued beyond a reserved time. `Stamper` writes a reservation to disk before it calls
+ * `grant`, and a restarted node begins above the last reservation. So no stamp is issued twice,
+ * even if the clock was set back meanwhile.
  *
  * @see Kulkarni et al., "Logical Physical Clocks", OPODIS 2014. The reservation is as in
  * Percolator's timestamp oracle (Peng and Dabek, OSDI 2010).
@@ -62,9 +62,7 @@ export class HybridClock {
     return stampMs(stamps, at) > Math.min(nowMs + this.aheadMaxMs, STAMP_MS_MAX - 1)
   }
 
-  /**
-   * Makes later stamps of this node exceed one that it has seen. The caller has checked that stamp.
-   */
+  /** Makes this node's later stamps exceed the given stamp, which the caller has validated. */
   observe(stamps: Buffer, at: number): void {
     const ms = stampMs(stamps, at)
     if (ms < this.lastMs) return

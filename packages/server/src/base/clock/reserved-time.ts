@@ -17,10 +17,11 @@ const VERSION = 1
 const CRC_AT = 12
 
 /**
- * The time up to which a node has reserved its stamps, on disk. It advances twice a second, whether
- * stamps are needed or not, so this must be cheap: one more entry in a file that already has its
- * full size, and one sync. If there is no such file yet, or if it is full, the record next to it is
- * replaced. That takes ten system calls and two syncs.
+ * Stores the time up to which a node may issue stamps (see `HybridClock`). That time advances twice
+ * a second, whether stamps are needed or not, so a write must be cheap: one more entry in a
+ * preallocated file, and one sync. If there is no such file yet, or it is full, the time goes to a
+ * second file, the *record*, which is replaced atomically. That takes ten system calls and two
+ * syncs.
  *
  * @see docs/internals/formats/reserved-time.md
  */
@@ -76,7 +77,7 @@ export class ReservedTime {
   async end(ms: number): Promise<void> {
     await this.release()
     await this.replace(ms)
-    // This must come last: without the entries, the earlier record would count.
+    // This must come last: before the record is replaced, it may be older than the entries.
     await removeIfThere(this.disk, entriesPath(this.path))
   }
 
@@ -127,10 +128,7 @@ function entriesPath(path: string): string {
   return `${path}.entries`
 }
 
-/**
- * Returns the highest whole entry; 0 without a file. An entry that a crash has torn was never
- * granted.
- */
+/** Returns the highest intact entry; 0 without a file. A torn entry was never granted. */
 async function readLatest(disk: Disk, path: string): Promise<number> {
   const entries = (await unlessMissing(disk.readFile(path))) ?? Buffer.alloc(0)
   let latestMs = 0

@@ -2,12 +2,13 @@ import { type Ports, tuningOf } from '@cassiopeia/env'
 import { isLoopbackHost, parseAddress } from '@cassiopeia/protocol'
 
 const LOCAL_REST_AFTER_MS = 5_000
-/** Stands for never in the tuning, which has only whole numbers. */
+/** Stands for "never", because tuning values must be whole numbers. */
 const NEVER_MS = 2 ** 31
 
 /**
  * The value for `StamperOptions.restAfterMs`. A node that listens only on loopback most likely runs
- * on a laptop, whose disk should rest. On a server no write should wait for a reservation.
+ * on a laptop, whose disk should rest while nothing is written. A server keeps reserving stamp time
+ * on disk, so that no write has to wait for a sync.
  */
 export function restAfterMs(
   { listen }: { readonly listen: string },

@@ -3,19 +3,17 @@
  * run out.
  */
 export const STAMP_TIME_MS_MAX: number = 2 ** 47
-/**
- * While the stamp time is ahead of the wall clock, it runs at this speed, until that has caught up.
- */
+/** While the stamp time is ahead of the wall clock, it runs at this speed until they meet. */
 const SPEED = 0.5
 
 /**
- * The time by which a node gives stamps, and checks those of others. Usually it is that of the wall
- * clock. But stamps never go back. If the clock was ahead and has been set right, or if data is
- * newer than the clock, the stamp time continues from the newest stamp.
+ * The time by which a node issues stamps, and checks those of others. Usually this is the wall
+ * clock's time. But stamps never go back. If the clock was ahead and has been corrected, or if data
+ * is newer than the clock, the stamp time continues from the newest stamp.
  *
- * It must continue, and not stand still, because replicas compare what is older than some seconds
- * of it. At half the speed, an hour's lead is gone after two hours, and no deadline that is counted
- * in it comes too early. Pure.
+ * The stamp time must not stand still until the wall clock catches up, because repair compares only
+ * cells that are some seconds old by this time. It runs at half speed instead. So an hour's lead is
+ * gone after two hours, and no deadline that is measured in stamp time comes too early. Pure.
  */
 export class StampTime {
   private fromMs = 0
@@ -31,7 +29,7 @@ export class StampTime {
     return Math.floor(Math.min(Math.max(wallMs, ownMs), STAMP_TIME_MS_MAX))
   }
 
-  /** Continues from `ms`, unless it is later already. */
+  /** Continues from `ms`, unless the stamp time is later already. */
   advance(ms: number, wallMs: number, monotonicMs: number): void {
     if (ms <= this.at(wallMs, monotonicMs)) return
     this.fromMs = ms

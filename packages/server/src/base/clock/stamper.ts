@@ -25,7 +25,6 @@ export interface StamperOptions {
    */
   readonly restAfterMs?: number | undefined
   readonly clockAheadMaxMs: number
-  /** Compares the peers' clocks with this node's. */
   readonly clockWatch: ClockWatch
   /** The time of the newest cell in this node's files; 0 if there is none. */
   readonly newestMs: number
@@ -42,29 +41,32 @@ export interface StamperOptions {
  */
 const JUMP_MS = 500
 
-/** A node that has started alone trusts its own clock after this time. */
+/** A node that has heard from too few peers trusts its own clock this long after its start. */
 const ALONE_MS = 10_000
 
 /**
- * The node's hybrid clock, with a reservation that is written to disk ahead of use. If a stamp must
- * wait for the reservation, as it does after the wall clock has jumped, it waits some milliseconds,
- * in order.
+ * Issues this node's stamps, the timestamps of its writes. The parts of the folder:
  *
- * **Clocks that were ahead.** While a node's clock is ahead of most others, the node gives no
- * stamps, and other nodes refuse those that it has given. Once the clock is set right, its earlier
+ * - `HybridClock` makes the stamps, up to a time that `ReservedTime` has written to disk in
+ *   advance. If a stamp must wait for that reservation, as after a jump of the wall clock, it waits
+ *   some milliseconds, in order.
+ * - `StampTime` is the time that goes into stamps: the wall clock, except that it never falls
+ *   behind the stamps.
+ * - `ClockWatch` and `ClockCheck` find out from other nodes' reports whether the wall clock is
+ *   wrong.
+ *
+ * **Clocks that were ahead.** While a node's clock is ahead of most others, the node issues no
+ * stamps, and other nodes refuse those that it has issued. Once the clock is corrected, its earlier
  * stamps count like any others, and must stay below those of later writes. So the node's stamp time
- * continues from there (`StampTime`), the node reports this, and the others follow (`ClockWatch`).
- * They refuse stamps that are far ahead of this common time, not of real time. So a single client
- * or node with a wrong clock cannot move the others, however far ahead the common time already is.
+ * continues from there, the node reports this, and the others follow. Nodes refuse stamps that are
+ * far ahead of this common time, not of real time. So a single client or node with a wrong clock
+ * cannot move the others, however far ahead the common time already is.
  */
 export class Stamper {
   private readonly time = new StampTime()
   private readonly check: ClockCheck
   private writing: Promise<void> | undefined
-  /**
-   * The last reservation could not be written, because the disk is full. It is tried again and
-   * again.
-   */
+  /** The last reservation could not be written, because the disk is full. It is being retried. */
   private isDiskFull = false
   /** The wall clock's time minus the monotonic clock's, at the last comparison. */
   private offsetMs: number
@@ -75,7 +77,7 @@ export class Stamper {
   private askedMs: number
   /** Whether the reservation was left to run out, and has not been renewed since. */
   private hasRested = false
-  /** The stamp time at which the last rest ended. A grant from before a sleep lies below it. */
+  /** The stamp time when the last rest ended. Only a reservation beyond it clears `hasRested`. */
   private restEndMs = 0
   private closed = false
   private timer: Timer | undefined
@@ -96,7 +98,7 @@ export class Stamper {
   }
 
   /**
-   * @returns a stamper that has a reservation already if there are no peers, so that the first
+   * Opens the reservation file. A node without peers also reserves time now, so that its first
    * stamp need not wait.
    */
   static async open(
@@ -120,7 +122,7 @@ export class Stamper {
     return this.check.problem
   }
 
-  /** Why this node must not serve any requests: it cannot tell which values have expired. */
+  /** The error to return while this node's clock is too wrong to tell which values have expired. */
   get servingRefusal(): CassioError | undefined {
     const { problem } = this.check
     return problem?.refuses === 'all' ? clockError(problem, this.ports.clock.wallMs()) : undefined
@@ -173,7 +175,7 @@ export class Stamper {
    */
   stamp(target: Buffer, at: number, wallMs = this.ports.clock.wallMs()): boolean {
     const nowMs = this.timeAt(wallMs)
-    // With a reservation that has run out, the stamp would be as old as that reservation.
+    // After a rest the reservation has run out, and a stamp within it would be outdated.
     if (this.isIdle(wallMs)) {
       this.hasRested = true
       this.restEndMs = nowMs
@@ -185,7 +187,7 @@ export class Stamper {
     return false
   }
 
-  /** Calls `run` once the next reservation has been granted, or if there will be none for now. */
+  /** Calls `run` once the next reservation is granted, or when none can be granted for now. */
   whenReady(run: () => void): void {
     this.waiting.push(run)
     void this.reserve()
@@ -214,7 +216,7 @@ export class Stamper {
     return { wallMs, stampTimeMs: this.timeAt(wallMs) }
   }
 
-  /** `reading`, with the monotonic clock at the same moment, by which peers know its delay. */
+  /** `reading` plus the monotonic clock at the same moment, from which peers compute the delay. */
   get timedReading(): ClockReading & BothClocks {
     const { wallMs, monotonicMs } = readBothClocks(this.ports.clock)
     return { wallMs, stampTimeMs: this.timeAt(wallMs), monotonicMs }
@@ -230,7 +232,7 @@ export class Stamper {
     clockWatch.keepOnly((peer) => peers.has(peer))
   }
 
-  /** Takes a peer's report about its clocks. @param read Default: just now. */
+  /** Records a peer's report of its clocks. @param read When they were read. Default: just now. */
   onPeerClocks(peer: string, theirs: ClockReading, read?: ReadBetween): void {
     this.compareClocks()
     const wasWrong = this.isClockWrong()
@@ -242,7 +244,7 @@ export class Stamper {
     const followMs = this.options.clockWatch.observe(peer, now, own, doubtMs)
     if (followMs !== undefined) {
       const ms = Math.floor(Math.min(followMs, STAMP_TIME_MS_MAX))
-      // This time is then reserved, and known after a restart.
+      // This time is reserved next, so that it survives a restart.
       this.clock.raise(ms)
       this.continueFrom(ms)
     }
@@ -252,19 +254,17 @@ export class Stamper {
     if (wasWrong) void this.reserve()
   }
 
-  /**
-   * Makes later stamps of this node exceed one that it has seen. The caller has checked that stamp.
-   */
+  /** Makes this node's later stamps exceed the given stamp, which the caller has validated. */
   observe(stamps: Buffer, at: number): void {
     this.clock.observe(stamps, at)
   }
 
   /**
-   * Continues the stamp time from behind `ms`, unless it is there. A node that is not told follows
-   * the others only to within a quarter of `clockAheadMaxMs`, so this much is added.
+   * Advances the stamp time past `ms`, unless it is there already. It adds a quarter of
+   * `clockAheadMaxMs`, because nodes that only follow the others' reports may lag by that much.
    */
   skipTo(ms: number): void {
-    // A time that the caller relies on must be reserved, so a rest ends.
+    // The caller relies on this time, so it must be reserved. That ends a rest.
     this.askedMs = this.ports.clock.wallMs()
     if (ms < this.hybridMs) return
     const toMs = ms + Math.ceil(this.options.clockAheadMaxMs / 4) + 1
@@ -281,10 +281,11 @@ export class Stamper {
   }
 
   /**
-   * The stricter limit for all users but root: half of `clockAheadMaxMs`. A node may itself be
-   * ahead of most others by the other half. Beyond the sum, `compareClocks` continues the stamp
-   * time from the stamp and all nodes follow, so a user could move the cluster's time forward again
-   * and again. A stamp below one that this node has seen moves nothing.
+   * Like `isTooFarAhead`, for all users but root, with half of `clockAheadMaxMs` as the limit. The
+   * node itself may be ahead of most others by the other half. If the sum exceeded the whole,
+   * `compareClocks` would continue the stamp time from the user's stamp, and all nodes would
+   * follow. So a user could move the cluster's time forward again and again. A stamp below the
+   * latest that this node has seen moves nothing.
    */
   isTooFarForUser(stamps: Buffer, at: number): boolean {
     const ms = stampMs(stamps, at)
@@ -293,9 +294,9 @@ export class Stamper {
   }
 
   /**
-   * Whether a partition may be closed to writes with stamps up to `ms`. Later writes get stamps
-   * above it, which other nodes must accept. Never while the clock is wrong, because comparisons
-   * also decide by it what has expired.
+   * Whether repair may raise a partition's cutoff to `ms`, and so refuse writes up to that time.
+   * Later writes get stamps above `ms`, which other nodes must accept. False while the clock is
+   * wrong, because repair also decides by the clock which values have expired.
    */
   mayClose(ms: number): boolean {
     this.compareClocks()
@@ -304,10 +305,7 @@ export class Stamper {
     return isRight && ms <= stampTimeMs + this.options.clockAheadMaxMs
   }
 
-  /**
-   * Releases the reservation that was not used, so that restarts do not run ahead of the wall
-   * clock.
-   */
+  /** Releases the unused reservation, so that restarts do not run ahead of the wall clock. */
   async close(): Promise<void> {
     if (this.closed) return
     await this.abandon()
@@ -334,8 +332,8 @@ export class Stamper {
   }
 
   /**
-   * Compares the clocks. If others would refuse this node's latest stamps by its wall clock, the
-   * stamp time continues from these stamps.
+   * Checks the wall clock for jumps, and against the peers' clocks. If this node's latest stamps
+   * are so far ahead that others would refuse them, the stamp time continues from these stamps.
    */
   private compareClocks(): void {
     const { clockWatch, clockAheadMaxMs } = this.options
@@ -351,7 +349,7 @@ export class Stamper {
     this.offsetMs = offsetMs
     this.time.rejoin(wallMs, monotonicMs)
     this.check.update(wallMs, monotonicMs)
-    // Replicas may have been compared by clocks that were ahead, even without any writes.
+    // Repair cutoffs may come from clocks that were ahead, even if no write does.
     this.clock.raise(this.options.closedMs())
     const { frontMs } = this.clock
     const aheadMs = frontMs - this.time.at(wallMs, monotonicMs)
@@ -370,8 +368,8 @@ export class Stamper {
     const beforeMs = this.timeAt(wallMs)
     this.time.advance(ms, wallMs, clock.monotonicMs())
     this.options.clockWatch.moved(this.timeAt(wallMs) - beforeMs)
-    // While the clock is wrong, its stamps follow those of others again and again. This is not
-    // logged each time.
+    // While the clock is wrong, the stamp time follows the other nodes' again and again. This is
+    // not logged each time.
     if (this.clockProblem !== undefined) return
     const event =
       'the clock is behind the newest writes; new ones are ordered after those all the same'
@@ -415,8 +413,8 @@ export class Stamper {
   }
 
   /**
-   * A stamp time that is ahead of the wall clock is known after a restart only from the
-   * reservation, so the node does not rest then.
+   * Whether an idle node may stop reserving time. Not while the stamp time is ahead of the wall
+   * clock, because only the reservation carries that lead over a restart.
    */
   private mayRest(): boolean {
     const isNeeded = this.waiting.length > 0 || this.isDiskFull || this.time.isAhead
@@ -444,7 +442,7 @@ export class Stamper {
     return this.clock.reservationDue(stampTimeMs, this.options.reserveAheadMs)
   }
 
-  /** @param isStart A failure is thrown, because the caller may try again. */
+  /** @param isStart Throw a failure instead of calling `onFatal`: the caller may try again. */
   private async reserve(isStart = false): Promise<void> {
     if (this.writing !== undefined || this.closed) return
     const dueMs = this.reservationDue()
@@ -492,11 +490,10 @@ export class Stamper {
   }
 }
 
-/** Two readings of the monotonic clock that are further apart show that the process was stalled. */
+/** If two consecutive readings of the monotonic clock differ by more, the process was stalled. */
 const STALL_MS = 20
 const ATTEMPTS_MAX = 4
 
-/** The readings of both clocks of a node at one moment. */
 export interface BothClocks {
   readonly wallMs: number
   readonly monotonicMs: number

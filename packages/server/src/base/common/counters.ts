@@ -23,11 +23,11 @@ export class Counters {
   /** Plain writes and reads that conflicted with a SERIAL operation, and were done as one. */
   serialWrites = 0
   serialReads = 0
-  /** Atomic operations and transactions that were sent to a node of the home. */
+  /** Atomic operations and transactions that were forwarded to a node in a home datacenter. */
   forwardedHome = 0
-  /** Entries that were removed from full streams, although MAXLEN ~ N allows them. */
+  /** Entries removed from full streams, although MAXLEN ~ N would have kept them. */
   entriesSqueezed = 0
-  /** Generations that this node has found dead, their deleted cells, and finished removals. */
+  /** Large collections found deleted, replaced or expired; cells removed; removals finished. */
   generationsEnded = 0
   elementsRemoved = 0
   generationsRemoved = 0
@@ -42,11 +42,11 @@ export class Counters {
    * Refusals that this node got as a coordinator, because the replicas of a partition had changed.
    */
   outdatedRequests = 0
-  /** Requests that began anew for that reason. */
+  /** Requests that were restarted because the replicas of their partition had changed. */
   replans = 0
   /** Writes and hints that were refused because their stamps were below a repair cutoff. */
   fenceRefusals = 0
-  /** Repairs that had nothing to do, because all replicas had agreed on the data already. */
+  /** Repair writes that were ignored, because all replicas had already agreed on data this old. */
   settledRepairs = 0
   /**
    * Comparisons of replicas that this node has led, and the partitions that they found equal or
@@ -55,13 +55,13 @@ export class Counters {
   repairSessions = 0
   partitionsVerified = 0
   partitionsDiffered = 0
-  /** The verified partitions of which only the cells above the proof were compared. */
+  /** The verified partitions of which only the cells newer than the last proof were compared. */
   partitionsVerifiedPartially = 0
   /** Keys that were copied because only some replicas had a cell above a comparison's cutoff. */
   keysOvertaken = 0
-  /** Proven cells that this node lacked, until a full comparison brought them back. */
+  /** Cells that all replicas had agreed on, but this node lacked until a full comparison. */
   cellsRestored = 0
-  /** Cells and bytes that these comparisons have copied between replicas. */
+  /** Cells and bytes that the comparisons led by this node have copied between replicas. */
   cellsRepaired = 0
   bytesRepaired = 0
   /**
@@ -71,15 +71,15 @@ export class Counters {
   bytesMoved = 0
   partitionsJoined = 0
   partitionsLeft = 0
-  /** How often a partition of this node was proven up to a later stamp. */
+  /** How often repair has proven a partition of this node equal up to a later stamp. */
   partitionsProven = 0
   /** Cells that were sent to this node, although all replicas had agreed that they do not exist. */
   lateArrivals = 0
   /** Hints that were kept for members that missed a write. */
   hintsKept = 0
-  /** Hints whose member has the write, through the hint or otherwise. */
+  /** Hints whose target now has the write, through the hint or otherwise. */
   hintsReplayed = 0
-  /** Hints that their member will never take. */
+  /** Hints that their target has refused for good. */
   hintsRefused = 0
   /** Hints that were dropped as too old. */
   hintsExpired = 0

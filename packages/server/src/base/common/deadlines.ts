@@ -1,13 +1,13 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 
-/** Work that must be ended or hurried at some time, unless it is done before. */
+/** Work with a deadline. `onDue` is called then, unless the work was removed before. */
 export interface Due {
   /** By the monotonic clock. It must not change while the work is in `Deadlines`. */
   readonly dueMs: number
   /** Belongs to `Deadlines`: the index in its heap, or -1. */
   dueIndex: number
-  /** Called after the work was removed. */
+  /** Called at the deadline, after the work was removed from `Deadlines`. */
   onDue(): void
 }
 
@@ -47,7 +47,7 @@ export class Deadlines {
     if (this.closed && this.heap.length === 0) this.disarm()
   }
 
-  /** The work that is left keeps its deadlines. No timer remains after it. */
+  /** Pending work keeps its deadlines. The timer is cancelled once no work is left. */
   close(): void {
     this.closed = true
     if (this.heap.length === 0) this.disarm()

@@ -1,6 +1,6 @@
 import { type FilesSetting, LOCAL_FILES, parseDuration } from '@cassiopeia/protocol'
 
-/** Longer than backups are usually kept, which may name the objects of deleted files. */
+/** Longer than backups are usually kept, because backups may refer to deleted files' objects. */
 const KEEP_DEFAULT = '30d'
 
 interface FilesOptions {
@@ -31,10 +31,10 @@ function violationOf(name: string, text: unknown, parse: (text: string) => unkno
   }
 }
 
-/** Nodes compare addresses, so each has one spelling. */
+/** Normalises the address, because nodes compare their addresses as text. */
 function addressOf(text: string): string {
   if (text === LOCAL_FILES) return text
-  // A directory would be another one on each machine.
+  // A local directory cannot serve as the bucket: each machine would have its own.
   if (!/^s3:/i.test(text)) throw new RangeError(`expected s3://BUCKET/PREFIX or ${LOCAL_FILES}`)
   const bucket = require('@cassiopeia/bucket') as typeof import('@cassiopeia/bucket')
   return bucket.formatBucketAddress(bucket.parseBucketAddress(text))

@@ -1,2 +1,2 @@
-/** The most members of a cluster. Each one keeps a state, a counter and a link for each other. */
+/** The most members of a cluster. Each member keeps state and a link for every other member. */
 export const MEMBERS_MAX = 1_000

@@ -1,4 +1,4 @@
-/** The usual size of a page. A larger need gets a page whose size is the next power of two. */
+/** The usual size of a page. Larger requests get a page of the next power of two. */
 export const PAGE_BYTES: number = 64 * 1024
 /** The limit for free pages that are kept. Others are left to the garbage collector. */
 const FREE_BYTES_MAX = 8 * 1024 * 1024
@@ -31,9 +31,8 @@ export class MemoryPage {
 }
 
 /**
- * Memory for cells and answers that are needed for a while. The pages are used again and again,
- * because memory that the garbage collector must manage costs more than everything else that is
- * done with it. Pure.
+ * A pool of pages for cells and answers that are needed for a while. The pages are reused, because
+ * allocating and garbage-collecting buffers costs more than all other work on them. Pure.
  */
 export class MemoryPages {
   /** The page in which `reserve` has reserved memory. Valid until its next call. */
@@ -60,8 +59,8 @@ export class MemoryPages {
   }
 
   /**
-   * If possible, the next reservation uses the same memory again, which is still in the processor's
-   * cache.
+   * Makes the next reservation reuse the page from its start if no user needs it. That memory is
+   * still in the processor's cache.
    */
   rewind(): void {
     if (this.page.isUnused) this.at = 0

@@ -2,16 +2,20 @@ import type { MemoryLimit } from '@cassiopeia/env'
 import { formatBytes, invariant, sumOf } from '@cassiopeia/protocol'
 
 /**
- * Divides a node's memory among its budgets, so that all of them can be full at the same time.
+ * Divides a node's memory among its budgets, so that all of them can be full at the same time. A
+ * budget is the memory limit of one part of the node; it has a least size, a full size and a
+ * weight.
  *
- * 1. The total is given, or follows the container's limit or the machine.
+ * 1. The total is an option, or follows from the container's limit or the machine's memory.
  * 2. A part stays outside the budgets, for the program, its threads and garbage.
  * 3. Budgets that an option sets keep that size. All others get their least size.
  * 4. These grow in proportion to their weights, until each has its full size.
- * 5. The store gets the rest, up to half of the total. The system's file cache can use what remains.
+ * 5. The store gets the rest, up to half of the total. The system's file cache can use what
+ *    remains.
  *
- * If the given budgets cannot fit, the others keep the sizes that they have without those options.
- * Shrinking them would not make the plan fit, and a high limit is often never reached.
+ * If the budgets that options set cannot fit, the others keep the sizes that they have without
+ * those options. Shrinking them would not make the plan fit, and a high limit is often never
+ * reached.
  *
  * Only the store grows with a large machine. Longer queues would serve no more requests, and
  * several budgets lie in V8's heap, which has a limit of its own and pauses the node to collect it.
@@ -51,15 +55,15 @@ interface Budget {
 
 /** The store's full size, unless the total is large. Several other full sizes derive from it. */
 export const STORE_BYTES: number = 256 * MIB
-/** A store that has grown with the total keeps this memtable, so that replays get no longer. */
+/** The memtable's size stays at this when the store grows, so that log replay gets no longer. */
 export const MEMTABLE_BYTES: number = STORE_BYTES / 8
 
-/** The mover of files holds one object, a quarter of it again, and the chunks that it reads. */
+/** Moving files to a bucket holds one object, a quarter as much again, and the chunks read. */
 export const BUCKET_MOVER_BYTES: number = 22 * MIB
-/** Chunks on their way from a bucket. Without `files` they come out of the program's share. */
+/** For chunks being read from a bucket. Without the option `files`, the program's share pays. */
 export const BUCKET_READS_BYTES_MIN: number = 4 * MIB
 
-/** docs/reference/limits.md says what happens when each of them is full. */
+/** Defines all budgets. docs/reference/limits.md says what happens when each of them is full. */
 function budgetsFor(options: MemoryOptions, storeBytes: number) {
   const { memoryBytesMax = STORE_BYTES, operationBytesMax = 256 * MIB, memtableBytes } = options
   /** The largest value with its key. */
@@ -73,7 +77,7 @@ function budgetsFor(options: MemoryOptions, storeBytes: number) {
     store: budget(Math.max(32 * MIB, 8 * memtableBytes), storeBytes, 58, {
       option: 'memoryBytesMax',
     }),
-    /** Requests in flight, and as many that wait. */
+    /** Counts twice: for requests in flight, and for as many that wait. */
     operations: budget(Math.max(6 * MIB, cell), operationBytesMax, 6, {
       copies: 2,
       option: 'operationBytesMax',
@@ -135,14 +139,14 @@ export interface MemoryPlan {
   readonly problem: string | undefined
 }
 
-/** An idle process, and its threads at work. */
+/** The memory of an idle process, plus that of its threads while they work. */
 const PROGRAM_BYTES = 160 * MIB
-/** Garbage, and freed memory that the allocator keeps, grow with the budgets. */
+/** The allowance for garbage and for freed memory that the allocator keeps. */
 const GARBAGE_SHARE = 1 / 8
 const GARBAGE_BYTES_MAX = 512 * MIB
 /** The rest of a machine is left to its system. */
 const MACHINE_SHARE_MAX = 3 / 4
-/** A node takes this much of a large machine. The file cache serves reads nearly as well. */
+/** The share of a large machine that a node takes. The file cache serves reads nearly as well. */
 const MACHINE_SHARE = 1 / 4
 /** The store's full size as a share of a large total, and the most that it gets. */
 const STORE_SHARE = 1 / 4
@@ -152,7 +156,7 @@ const STORE_BYTES_MAX = 65_536 * MIB
 
 export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPlan {
   const source = options.totalMemoryBytes === undefined ? limit.source : 'option'
-  // The memory of a program that embeds a node is not the node's to take.
+  // An embedded node shares the memory with its host program, so its store does not grow.
   const storeGrows = source === 'option' || limit.isDedicated
   const totalBytes = options.totalMemoryBytes ?? defaultTotal(options, limit)
   const storeBytes = (share: number) =>
@@ -192,7 +196,7 @@ export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPl
 
 type Entry = Budget & { readonly name: BudgetName }
 
-/** Lists the budgets. One that its option sets has that size as its least and its full one. */
+/** Lists the budgets. If an option sets a budget, that is both its least and its full size. */
 function entriesOf(options: MemoryOptions, storeBytes: number): Entry[] {
   return Object.entries(budgetsFor(options, storeBytes)).map(([name, budget]) => {
     const given = budget.option && options[budget.option]
@@ -224,7 +228,7 @@ function defaultTotal(options: MemoryOptions, { bytes, source, isDedicated }: Me
 /** Raises `sizes` towards the full ones, in proportion to the weights. Returns the bytes left. */
 function grow(budgets: readonly Entry[], sizes: Sizes, spareBytes: number): number {
   const missing = ({ name, full, copies = 1 }: Entry) => (full - sizes[name]) * copies
-  // A budget that is full before it has had its part leaves the rest to those after it.
+  // A budget that needs less than its proportional part leaves the rest to the later budgets.
   const order = [...budgets].sort((a, b) => missing(a) / a.weight - missing(b) / b.weight)
   let left = Math.max(0, spareBytes)
   let weights = sumOf(order, ({ weight }) => weight)

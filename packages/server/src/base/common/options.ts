@@ -63,15 +63,16 @@ export interface NodeOptions {
    */
   readonly foundImmediately?: boolean | undefined
   /**
-   * For a cluster that has lost most of its voters for good, so that its members cannot change.
-   * This node decides on members from now on, and removes the lost voters. `true` works once. Later
-   * it takes the `epoch` of the cluster map for which the recovery is meant. Default false.
+   * For a cluster that has lost most of its Raft voters for good, so that its members cannot
+   * change. This node decides on members from now on, and removes the lost voters. `true` works
+   * once. For a further recovery, give the `epoch` of the cluster map for which it is meant.
+   * Default false.
    */
   readonly recover?: boolean | number | undefined
   /**
-   * The highest feature level that this node announces. The cluster rises to the lowest one of its
-   * members, and earlier versions can then neither join it nor open its data. From 0 to the highest
-   * level of this release, which is the default.
+   * The highest feature level that this node announces. The cluster rises to the lowest level that
+   * its members announce, and earlier versions can then neither join it nor open its data. From 0
+   * to the highest level of this release, which is the default.
    */
   readonly featureLevelMax?: number | undefined
   /** Directory for everything that must survive a restart. Created when missing. */
@@ -81,13 +82,16 @@ export interface NodeOptions {
   /** Replicas of each key; fewer if there are fewer members. 1 to 16; default 3. */
   readonly replicationFactor?: number | undefined
   /**
-   * Founds the cluster with replicas by datacenter instead, as in 'east=3,west=3'. It has no effect
-   * once the cluster exists.
+   * Founds the cluster with a number of replicas for each datacenter, as in 'east=3,west=3', in
+   * place of `replicationFactor`. It has no effect once the cluster exists.
    */
   readonly replicas?: string | undefined
   /** Delays messages to and from other datacenters, for trials on one machine. Default 0. */
   readonly addedLatencyMs?: number | undefined
-  /** The datacenters that form the home, as in 'east,west'. Default: the first in `replicas`. */
+  /**
+   * The home: the datacenters whose replicas decide on QUORUM and atomic operations, as in
+   * 'east,west'. Default: the first in `replicas`.
+   */
   readonly home?: string | undefined
   /** The key space is divided into 2 to this power of partitions. 10 to 20; default 12. */
   readonly partitionBits?: number | undefined
@@ -105,8 +109,9 @@ export interface NodeOptions {
   /** Further secrets that this node accepts but does not use, while the secret is being changed. */
   readonly secretsAlso?: readonly string[] | undefined
   /**
-   * Where the content of files of 512 KiB or more lies: s3://BUCKET/PREFIX, or 'local' for the
-   * replicas. It takes effect when all members have the same. Default: where the cluster has it.
+   * Where the content of files of 512 KiB or more is stored: s3://BUCKET/PREFIX, or 'local' for the
+   * replicas. It takes effect when all members have the same. Default: the cluster's present
+   * setting.
    */
   readonly files?: string | undefined
   /** How long the objects of a deleted file stay in the bucket, such as '12h'. Default '30d'. */
@@ -223,7 +228,7 @@ export interface NodeOptions {
    * on a small node.
    */
   readonly sqlBytesMax?: number | undefined
-  /** The leases of the whole cluster, beyond which new ones are refused. Default 100,000. */
+  /** The most leases in the whole cluster; further ones are refused. Default 100,000. */
   readonly leasesMax?: number | undefined
   /** Largest value, in bytes. 1 to 16 MiB; default 1 MiB. */
   readonly valueBytesMax?: number | undefined
@@ -259,8 +264,8 @@ export interface NodeOptions {
    */
   readonly hedgeMinMs?: number | undefined
   /**
-   * Milliseconds that a read waits at most before it asks another replica. It waits longer for a
-   * distant replica, twice the usual time of that one. 1 to 60,000; default 100.
+   * Milliseconds that a read waits at most before it asks another replica. For a distant replica it
+   * waits longer: twice that replica's usual time. 1 to 60,000; default 100.
    */
   readonly hedgeMaxMs?: number | undefined
   /** Percentage of reads below QUORUM that are compared in the background. 0 to 100; default 10. */
@@ -270,7 +275,7 @@ export interface NodeOptions {
    * default 500.
    */
   readonly slowRequestMs?: number | undefined
-  /** The limit for connections of clients. Peers have others. 1 to 1,000,000; default 10,000. */
+  /** The limit for connections of clients. Peers do not count. 1 to 1,000,000; default 10,000. */
   readonly connectionsMax?: number | undefined
   /** The limit for client requests in flight on this node. 1 to 1,000,000; default 65,536. */
   readonly operationsMax?: number | undefined
@@ -309,9 +314,9 @@ export interface NodeOptions {
   /** Milliseconds to serve a request by the Redis protocol. 1 to 600,000; default 5,000. */
   readonly respTimeoutMs?: number | undefined
   /**
-   * An HTTP connection without a request is closed after this many milliseconds. That is longer
-   * than proxies keep theirs, so that none sends a request while this side closes. 10 to 3,600,000;
-   * default 75,000.
+   * An HTTP connection without a request is closed after this many milliseconds. The default is
+   * longer than proxies keep idle connections, so that no proxy sends a request while the node
+   * closes. 10 to 3,600,000; default 75,000.
    */
   readonly httpIdleMs?: number | undefined
   /**
@@ -834,7 +839,7 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
   const listen = parsed.listen === undefined ? UNKNOWN_ADDRESS : normal(parsed.listen)
   const own = normal(advertise ?? listen)
   const listed = parsed.found ? [own] : (parsed.members ?? []).map(normal)
-  // All nodes may have the same options. Those that the list does not name only join.
+  // All nodes may share one set of options. A node that `members` does not name only joins.
   const members = listed.includes(own) ? listed : []
   return {
     ...parsed,
@@ -848,14 +853,14 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     compressBottomRun: options.compressBottomRun ?? options.compression === undefined,
     filesSetting: filesSettingOf(parsed),
     ...memorySettings(parsed, options),
-    // The default is for clusters that are large enough for it.
+    // The default is lowered if there are fewer founding members.
     replicationFactor:
       options.replicationFactor ??
       Math.min(parsed.replicationFactor, members.length || parsed.replicationFactor),
   }
 }
 
-/** The settings that follow from the total memory, as far as `options` does not give them. */
+/** The settings that follow from the total memory, unless `options` gives them. */
 function memorySettings(parsed: NodeSettings, options: NodeOptions): Partial<NodeSettings> {
   const memory = memoryPlanOf(parsed, options, memoryLimitOf(options.ports))
   const { store, operations, answers, output, sqlTables } = memory.limits
@@ -892,7 +897,7 @@ function memoryLimitOf(ports: Ports | undefined): MemoryLimit {
   return (ports === undefined ? new NodeUsage() : ports.usage)?.memoryLimit?.() ?? ORDINARY_MEMORY
 }
 
-/** A total that is too small is a mistake if it is given. Otherwise the node starts and warns. */
+/** A total that is too small is an error if the user gave it. Otherwise the node only warns. */
 function memoryViolations(parsed: NodeSettings, options: NodeOptions): string[] {
   const rows = Object.entries(NODE_OPTION_TABLE)
   const areNumbers = rows.every(([name, { type }]) => {
@@ -925,9 +930,7 @@ const UNKNOWN_ADDRESS = '0.0.0.0:0'
 /** The port of a node that joins, unless its options name one. */
 export const DEFAULT_PORT = 9000
 
-/**
- * Finds mistakes that concern several options. Values that are wrong by themselves are passed, too.
- */
+/** Finds mistakes that concern several options. `parsed` may also contain invalid values. */
 function check(parsed: NodeSettings, options: NodeOptions): string[] {
   const violations: string[] = []
   const address = (name: string, text: unknown): string | undefined => {

@@ -9,7 +9,7 @@ export class Rotation<Item> {
 
   constructor(private readonly random: Random) {}
 
-  /** @returns `count` different ones of the present `items`; all of them if there are no more. */
+  /** @returns `count` distinct items of `items`; all of them if there are no more. */
   next(items: readonly Item[], count: number): readonly Item[] {
     if (items.length <= count) return items
     const chosen: Item[] = []

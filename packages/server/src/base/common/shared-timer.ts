@@ -5,7 +5,7 @@ export interface RegularWork {
   intervalMs(): number
   /** A run may come this much late. */
   readonly toleranceMs: number
-  /** @param lateMs How long the timer had to wait for other work. */
+  /** @param lateMs How late the timer fired, because the event loop was busy. */
   run(lateMs: number): void
 }
 

@@ -2,7 +2,7 @@
 export interface TraceOptions {
   /** The whole address of an OTLP/HTTP receiver, such as `http://localhost:4318/v1/traces`. */
   readonly endpoint: string
-  /** Headers of each request to it, such as `authorization`. They are never shown. */
+  /** Headers of each request to the endpoint, such as `authorization`. They are never shown. */
   readonly headers?: Readonly<Record<string, string>> | undefined
   /** Attributes of this node. Default for `service.name`: 'cassiopeia'. */
   readonly resource?: Readonly<Record<string, string>> | undefined

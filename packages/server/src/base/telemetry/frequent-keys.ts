@@ -30,8 +30,8 @@ export class FrequentKeys {
   private readonly reads: Uint32Array
   private readonly writes: Uint32Array
   /**
-   * An upper bound for how often each key was added. It includes the count of the keys that had the
-   * same index before.
+   * An upper bound for how often each key was added. A key inherits the count of the key that it
+   * has replaced.
    */
   private readonly counts: Uint32Array
   private readonly keyBytes: Uint32Array

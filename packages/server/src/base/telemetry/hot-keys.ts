@@ -7,7 +7,7 @@ import {
 } from '@cassiopeia/protocol'
 import { FrequentKeys } from './frequent-keys'
 
-/** How many keys are counted. Keys with a hundredth of all requests are always among them. */
+/** How many keys are counted. Keys with `SHARE_LEAST` of all requests are always among them. */
 const SIZE = 128
 const SHARE_LEAST = 0.01
 /** Reports cover one to two times this period. */
@@ -23,7 +23,10 @@ export class HotKeys {
   private before = new FrequentKeys(SIZE)
   private recentSinceMs: number
   private beforeSinceMs: number
-  /** By a keyspace's number: the samples since the start, of the last id that had it. */
+  /**
+   * The samples since the start, by keyspace number. A keyspace that reuses a number has another
+   * id, and its count begins anew.
+   */
   private readonly byKeyspace: ({ id: number; samples: number } | undefined)[] = []
   private left = 1
   private seed = 1

@@ -14,7 +14,6 @@ export const Verb = Object.freeze({ read: 0, write: 1, scan: 2, atomic: 3, trans
 export type Verb = (typeof Verb)[keyof typeof Verb]
 export const VERBS = Object.freeze(Object.keys(Verb)) as readonly (keyof typeof Verb)[]
 
-/** The outcomes of requests. */
 export const Outcome = Object.freeze({
   ok: 0,
   timeout: 1,
@@ -36,9 +35,9 @@ export const SERIAL = 0
 export const LEVELS: readonly string[] = Object.freeze(['SERIAL', ...CONSISTENCY_LEVELS])
 
 const SERIES = VERBS.length * LEVELS.length * OUTCOMES.length
-/** The most different kinds of requests that wait to be counted. */
+/** The most groups of ended requests that wait to be counted in one batch. */
 const ENDED_MAX = 512
-/** A distance is an estimate. At most this share of a request's time is put down to it. */
+/** At most this share of a request's time is attributed to `distanceMs`, an estimate. */
 const DISTANCE_SHARE_MAX = 0.99
 
 const OUTCOME_OF: Readonly<Partial<Record<ErrorCode, Outcome>>> = Object.freeze({
@@ -66,21 +65,21 @@ export interface RequestSeries {
   readonly outcome: keyof typeof Outcome
   readonly count: number
   readonly sumMs: number
-  /** By time bucket. Valid until the next request. */
+  /** The counts by time bucket. The array is valid until the next request. */
   readonly counts: Float64Array
 }
 
 /**
  * Counts the requests that this node has coordinated, and how long they took, from when the node
- * had read them until their answers were sent. A request costs two numbers in a list, and the clock
- * is read once for all requests that end in the same turn.
+ * had read them until their answers were sent. To be cheap, ended requests are collected in arrays,
+ * and the clock is read once for all requests that end in the same turn of the event loop.
  */
 export class RequestTimes {
   /** The requests between `begin` and `endLate`. */
   inProgress = 0
   /**
-   * Called for `count` requests that began together, and have succeeded or timed out.
-   * `ended` is the number of all requests that have ended with them.
+   * Called for `count` requests that began together, and have succeeded or timed out. `ended` is
+   * the size of the whole batch in which they are counted.
    */
   onAnswered: (count: number, startedMs: number, nowMs: number, ended: number) => void = () => {}
   private readonly counts = new Float64Array(SERIES * TIME_BUCKETS)
@@ -99,9 +98,9 @@ export class RequestTimes {
   ) {}
 
   /**
-   * @param startedMs By the node's monotonic clock.
-   * @param distanceMs The round trip to another datacenter that the request has waited for. It is
-   * left out for `onAnswered`: beside quick local requests it would look like overload.
+   * Counts a request that has ended. @param startedMs By the node's monotonic clock.
+   * @param distanceMs The round trip to another datacenter that the request has waited for.
+   * `onAnswered` gets the time without it, because it would look like overload.
    */
   end(verb: Verb, level: LevelCode, outcome: Outcome, startedMs: number, distanceMs = 0): void {
     const { ended: at, endedSeries, endedStartsMs, endedCounts } = this

@@ -34,7 +34,7 @@ export class SlowRequests {
     this.limitMs = limitMs || Number.POSITIVE_INFINITY
   }
 
-  /** @param key Is copied. */
+  /** Stores and logs a slow request. The key is copied. */
   note(verb: string, level: string, outcome: string, tookMs: number, key?: Buffer): void {
     const shown = key && Buffer.from(key.subarray(0, KEY_BYTES_SHOWN))
     const [id, atMs] = [this.nextId, this.clock.wallMs()]

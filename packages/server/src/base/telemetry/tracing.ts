@@ -17,14 +17,14 @@ import type { ReadSink, WriteSink } from '@cassiopeia/storage'
  * that serves many requests to the one that happened to begin it.
  */
 
-/** Never a key, a value, or the message of an error, which may quote them. */
+/** Must never contain a key, a value, or the message of an error, which may quote them. */
 export type SpanAttributes = Readonly<Record<string, string | number>>
 
 /** A timed step of a traced request. It is exported when it ends. */
 export interface Span extends TraceContext {
   /** @returns undefined if the node has begun too many spans. */
   child(name: string, attributes?: SpanAttributes): Span | undefined
-  /** Work on this object belongs to this span from now on, unless another span has it. */
+  /** Attaches this span to an object for `Tracing.spanOf`, unless it carries another span. */
   carry(carrier: object): void
   /** Only the first call counts. */
   end(attributes?: SpanAttributes): void
@@ -34,7 +34,7 @@ export interface Span extends TraceContext {
   endWith<Work extends Promise<unknown>>(work: Work): Work
   /** Returns a sink that also records the store's commit of one cell, as a child of this span. */
   committing(sink: WriteSink): WriteSink
-  /** The same for one read. */
+  /** Like `committing`, for one read. */
   reading(sink: ReadSink): ReadSink
 }
 
@@ -45,7 +45,6 @@ export interface TracedStep {
   end(attributes?: SpanAttributes): void
 }
 
-/** The part of a `PeerLink` that traces use. */
 export interface TracedPeer {
   readonly name: string
   readonly link: { send(type: number, body: Uint8Array): void } | undefined
@@ -57,7 +56,7 @@ export interface LinkTraces {
   spanOf(id: number): Span | undefined
   /** The span of a WRITE or READ. */
   spanOfReplica(sequence: number): Span | undefined
-  /** Names the span of a CALL that has been decoded, and lets its keys carry it. */
+  /** Names the span of a decoded CALL, and attaches the span to the call's keys. */
   onCall(id: number, method: string, params: unknown): void
   /** Ends the spans of the requests that these frames answer. */
   onOutput(frames: readonly Buffer[]): void
@@ -77,8 +76,8 @@ export interface Tracing {
   /** The span that an object carries, or its nearest ancestor that has not ended. */
   spanOf(carrier: object): Span | undefined
   /**
-   * Begins a step of all requests whose spans these keys carry. The keys carry the step's spans
-   * until it ends. @returns undefined if none is traced.
+   * Begins a child span in each request whose span one of these keys carries. The keys carry the
+   * child spans until the step ends. @returns undefined if no request is traced.
    */
   step(name: string, keys: Iterable<Buffer>): TracedStep | undefined
   /**
@@ -100,7 +99,7 @@ export interface Tracing {
     sequence: number,
     deadlineMs: number,
   ): void
-  /** The same for a CALL or a STEP. */
+  /** Like `onReplicaRequest`, for a CALL or a STEP. */
   onPeerCall(
     peer: TracedPeer,
     id: number,

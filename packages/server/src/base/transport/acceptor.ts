@@ -20,10 +20,7 @@ import { type Protocol, protocolOf } from './protocol-of'
 import type { TransportPorts } from './transport-ports'
 
 export interface AcceptorOwner extends InboundConnectionOwner {
-  /**
-   * Takes a caller that speaks neither the native protocol nor HTTP. It is served as a Redis
-   * client.
-   */
+  /** Takes over a connection that speaks neither the native protocol nor HTTP, as Redis. */
   adoptText(connection: Connection): InboundConnection
   /**
    * @param askAdmission Call it before the caller gets any data. Returns whether one more client
@@ -49,8 +46,8 @@ const DISCARDING: InboundConnection = Object.freeze({
 })
 
 /**
- * Connections kept free for each peer, besides those of clients: its current one, and an earlier
- * one that has not closed yet.
+ * Connections kept free for each peer, besides those of clients: the peer's current connection, and
+ * an earlier one that has not closed yet.
  */
 const CONNECTIONS_OF_PEER = 2
 /**
@@ -66,13 +63,13 @@ const CONNECTIONS_OF_PROBES = 2
 const PLAIN_GRACE_MS = 3_000
 
 /**
- * The node's port. It accepts connections within limits, recognises each protocol by the first
- * bytes, and hands over a native connection once its handshake is done.
+ * The node's listening port. It accepts connections within limits, recognises each protocol by the
+ * first bytes, and hands over a native connection once its handshake is done.
  *
  * A caller is unknown until it has sent something. So the node accepts more connections than its
- * limit for clients, and keeps the extra ones for peers and for HTTP. A client that gets an extra
- * one is refused with an error. Clients may be silent for as long as they like. If connections run
- * out, the oldest one that has sent nothing yet is closed.
+ * limit for clients, and keeps the extra ones for peers and for HTTP. A caller that turns out to be
+ * a client beyond the limit is refused with an error. Clients may be silent for as long as they
+ * like. If connections run out, the oldest one that has sent nothing yet is closed.
  */
 export class Acceptor {
   /** The connections without TLS. They are counted only if the node has TLS. */
@@ -196,8 +193,8 @@ export class Acceptor {
     this.dispensable.delete(visitor)
     const { connection } = visitor
     if (protocol === 'http' || protocol === 'http2') {
-      // An HTTP caller is no client yet. Its connection may be closed without loss, because it can
-      // ask again.
+      // An HTTP caller counts as a client only once it asks for data. Until then its connection may
+      // be closed without loss, because it can ask again.
       this.dispensable.add(visitor)
       return this.owner.adoptHttp(connection, protocol === 'http2', () => {
         this.dispensable.delete(visitor)
@@ -235,7 +232,7 @@ export class Acceptor {
         this.notePlain(visitor, hello.role === 'peer' ? 'peers' : 'sdk')
         return this.owner.adopt(link, hello, login)
       },
-      // Wrong guesses wait for a second, and must not hold the connections that peers need.
+      // A wrong password waits a second for its refusal, and must not hold a slot that peers need.
       logIn: (claim) => {
         this.dispensable.add(visitor)
         return this.owner.logIn(claim, connection)
@@ -268,7 +265,7 @@ export class Acceptor {
     }
   }
 
-  /** @returns whether one more connection can be accepted. */
+  /** Closes a dispensable connection if needed. @returns whether a new one can be accepted. */
   private freeConnectionSlot(): boolean {
     if (this.visitors.size < this.clientsMax + this.othersMax) return true
     const [oldest] = this.dispensable
@@ -345,8 +342,7 @@ export class Visitor {
       onClose: (error) => {
         this.patience?.cancel()
         this.inbound?.onClosed(error)
-        // A connection counts until it has closed, even while it only waits for the other side's
-        // end.
+        // A connection counts until it has closed, even while it is half-closed.
         this.acceptor.forget(this)
       },
     }

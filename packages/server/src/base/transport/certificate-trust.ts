@@ -9,7 +9,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { endOf } from './reload-check'
 
 interface Verdict {
-  /** The node's CAs for which `path` was found. */
+  /** The TLS context, with the node's CAs, in which `path` was searched. */
   readonly context: TlsContext
   readonly path: readonly CertificateInfo[] | undefined
   readonly endMs: number
@@ -20,8 +20,8 @@ const WITHDRAWN = 'is signed by a CA that is no longer trusted'
 
 /**
  * Decides whether the certificate of an open connection is still trusted. A handshake checks it
- * only once, but a connection may last for months. Trust ends when any link of the chain expires,
- * or when a reload removes its CA. It never returns, even if the clock is set back.
+ * only once, but a connection may last for months. Trust ends when any certificate of the chain
+ * expires, or when a reload removes its CA. Trust never returns, even if the clock is set back.
  */
 export class CertificateTrust {
   private readonly verdicts = new WeakMap<PeerCertificate, Verdict>()
@@ -50,7 +50,7 @@ export class CertificateTrust {
     return verdict.problem
   }
 
-  /** Like `problemOf`, but undefined unless a login or a link has relied on the certificate. */
+  /** Like `problemOf`, but undefined unless `problemOf` has been asked about the certificate. */
   lapseOf(certificate: PeerCertificate | undefined): string | undefined {
     return certificate && this.verdicts.has(certificate) ? this.problemOf(certificate) : undefined
   }

@@ -13,7 +13,7 @@ const FREE_BYTES = 16 * 1024
  * budget. Pure.
  */
 export class ClientBudget {
-  /** Held by all accounts, beyond what each may hold for free. */
+  /** The bytes held by all accounts, not counting the `FREE_BYTES` of each. */
   bytes = 0
 
   /**

@@ -4,8 +4,8 @@ import { FrameMemory } from '@cassiopeia/protocol'
 /** The limit for buffers that are kept for later frames. */
 const MEMORY_BYTES_MAX = 8 * 1024 * 1024
 /**
- * If a link has collected more than this in a turn, it is sent immediately. The other side can work
- * on it while this one continues. Otherwise nodes that are busy for milliseconds in each turn would
+ * If a link has collected more output than this in a turn, the output is sent immediately, so that
+ * the other side can work on it. Otherwise nodes that are busy for milliseconds in each turn would
  * wait for each other.
  */
 const EARLY_BYTES = 16 * 1024
@@ -16,9 +16,9 @@ export interface Flushable {
 }
 
 /**
- * Writes each connection once, at the end of a turn, however many messages it has collected. It is
- * also cheaper to write them one after the other than in between other work: each process on the
- * other side wakes up only once.
+ * Writes each connection once, at the end of an event-loop turn, however many messages it has
+ * collected. Writing all connections in a row is also cheaper than writing them between other work:
+ * each receiving process wakes up only once.
  */
 export class Flusher {
   /** The frames of all connections are built in this memory. */

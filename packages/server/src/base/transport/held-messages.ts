@@ -1,12 +1,12 @@
 /** Roughly the size of a message's header, and of the function that sends it. */
 const OVERHEAD_BYTES = 128
 
-/** The messages that wait until a resting link has opened, in their order. */
+/** The messages that wait, in order, while a link that was closed for being idle reopens. */
 export class HeldMessages {
   private sends: (() => void)[] = []
   private bytes = 0
 
-  /** @param outputBytesMax The link's limit. Half of it may be held, so that all fits later. */
+  /** @param outputBytesMax The link's output limit. Half of it may be held, so it fits later. */
   constructor(private readonly outputBytesMax: number) {}
 
   /** A single message always fits, as on an open link. */

@@ -22,7 +22,7 @@ import type { TransportPorts } from './transport-ports'
 
 /** The handler of an accepted connection, for one protocol. */
 export interface InboundConnection {
-  /** Takes the next bytes in order, from the first one on. */
+  /** Receives the connection's bytes in order, beginning with the very first. */
   receive(chunk: Buffer): void
   onDrain(): void
   /** The other side sends nothing more, but may still read. This side must end the connection. */
@@ -36,11 +36,11 @@ export interface InboundConnection {
    * answers. New requests, and those that only wait, get an error that says how to connect.
    */
   retire?(): void
-  /** Follows some seconds after `retire`: the connection ends even if its caller is silent. */
+  /** Called some seconds after `retire`: the connection ends even if its caller is silent. */
   dismiss?(): void
   /**
-   * The caller's certificate has expired, or its CA was withdrawn. A connection that has one login
-   * at a time needs no such handler, because it ends with that login.
+   * The caller's certificate has expired, or its CA was withdrawn. A protocol with one login per
+   * connection needs no such handler, because the connection ends when that login does.
    */
   distrust?(problem: string): void
 }
@@ -62,18 +62,18 @@ export interface InboundConnectionOwner {
    * @throws CassioError, which the caller gets.
    */
   logIn(claim: LoginClaim, connection: Connection): object | Promise<object>
-  /** Rejects with the error for a wrong proof of the secret, when the caller may have it. */
+  /** Rejects with the error for a wrong proof of the secret, after any delay against guessing. */
   refuseProof(connection: Connection): Promise<never>
 }
 
 /** The limits for a handshake message, whose sender is unknown. */
 const HANDSHAKE_LIMITS = { elementsMax: 64, depthMax: 4 }
-/** The link answers PING even before the handshake. This much of that may be unread. */
+/** The most unread output before the handshake has ended. PING is answered even then. */
 const HANDSHAKE_OUTPUT_BYTES_MAX = 64 * 1024
 
 /**
- * A connection with the native protocol. It begins with a preamble and the handshake. Then the link
- * gets its owner.
+ * An accepted connection with the native protocol. It begins with a preamble and the handshake.
+ * Then `InboundConnectionOwner.adopt` takes over its `Link`.
  */
 export class NativeInboundConnection implements InboundConnection, LinkOwner {
   private readonly link: Link

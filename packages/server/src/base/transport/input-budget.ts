@@ -5,7 +5,7 @@ import { CassioError, invariant } from '@cassiopeia/protocol'
 export interface InputHolder {
   /** Called when `InputShare.isWaiting` has become false. */
   onInputAllowed(): void
-  /** Called when it has waited too long. The connection must be closed with this error. */
+  /** Called when the connection has waited too long. It must be closed with this error. */
   onInputRefused(error: CassioError): void
 }
 
@@ -17,15 +17,15 @@ const WAIT_MS_MAX = 5_000
 /**
  * Limits the memory of large requests that are arriving or in progress, over all connections.
  *
- * Above the limit, the node stops reading from connections in the middle of a large request. They
- * could wait for each other for ever, so one at a time may finish its request, unless the complete
- * requests alone exceed the limit. Connections with small requests never wait.
+ * Above the limit, the node stops reading from connections in the middle of a large request. These
+ * could wait for each other for ever, so one connection at a time may finish its request, unless
+ * the complete requests alone exceed the limit. Connections with small requests never wait.
  */
 export class InputBudget {
   bytes = 0
   /** The part of `bytes` that belongs to complete requests. */
   private completeBytes = 0
-  /** The connection that reads on above the limit. */
+  /** The one connection that may keep reading above the limit. */
   private exempt: InputShare | undefined
   /** The connections that do not read, the oldest first, each with its time limit. */
   private readonly waiting = new Map<InputShare, Timer>()

@@ -12,9 +12,9 @@ type Lender = Pick<CellStore, 'lend' | 'takeBack'>
 const CHECKS_MAX = 4
 
 /**
- * Counts the pieces of the store's memory from which values are being sent without a copy. A piece
- * cannot be freed before all of its values have been taken, so it counts whole. Beyond the limit,
- * values are copied. Pure.
+ * Limits the pieces of the store's memory from which values are being sent without a copy. A piece
+ * cannot be freed before all of its values have been sent, so its whole size counts. Beyond the
+ * limit, values are copied. Pure.
  */
 export class LentMemory {
   /** The size of all pieces that have holders. */
@@ -26,8 +26,8 @@ export class LentMemory {
   constructor(private readonly bytesMax: number) {}
 
   /**
-   * @returns whether the holder may refer to a cell until `settle`. `store` must have shown the
-   * cell just now.
+   * Borrows the memory of a cell that `store` has returned just now.
+   * @returns whether the holder may refer to the cell until `settle`.
    */
   hold(holder: LentMemoryHolder, cell: Buffer, store: Lender): boolean {
     const memory = cell.buffer
@@ -61,10 +61,7 @@ export class LentMemory {
     }
   }
 
-  /**
-   * Checks some of the holders, because no event tells when the last of their output has been
-   * taken.
-   */
+  /** Settles holders without output. It polls a few, because no event signals an empty buffer. */
   private settleIdle(store: Lender): void {
     let checks = 0
     for (const [holder, own] of this.holders) {

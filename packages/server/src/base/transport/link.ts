@@ -33,11 +33,10 @@ const BORROWED_TYPES: ReadonlySet<number> = new Set([
   MessageType.TRACE,
 ])
 
-/** The receiver of a link's messages. */
 export interface LinkOwner {
   /**
-   * The owner may keep `buffer`, except with GET, PUT, READ, WRITE and TRACE. There it is used
-   * again after the call.
+   * The owner may keep `buffer`, except with GET, PUT, READ, WRITE and TRACE, whose buffer is
+   * reused after the call.
    */
   onMessage(type: number, buffer: Buffer, from: number, to: number): void
   /** Called once, whichever side has closed. */
@@ -49,15 +48,13 @@ export interface LinkOwner {
 }
 
 export interface LinkLimits {
-  /**
-   * If more output is waiting, reading pauses: a caller that does not read gets no further service.
-   */
+  /** If more output is waiting, reading pauses: a caller that does not read is not served. */
   readonly outputPauseBytes: number
   /** If more output is waiting, the connection is dropped. */
   readonly outputBytesMax: number
   /**
-   * Takes its place for a client. The budget for answers bounds the output of clients already, so
-   * a small node need not drop one for a single long answer.
+   * Replaces `outputBytesMax` for clients. The budget for answers already bounds their output, so a
+   * small node need not drop a client for a single long answer.
    */
   readonly clientOutputBytesMax?: number
 }
@@ -83,7 +80,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   traffic: Traffic | undefined
   /** The link's part of the node's memory for answers. Only links of clients have one. */
   private share: OutputShare | undefined
-  /** Its part of the node's memory for large requests. Only links of clients have one. */
+  /** The link's part of the node's memory for large requests. Only links of clients have one. */
   private input: InputShare | undefined
   /** Some answers are waiting for memory. No more input is read until they have been sent. */
   private isAwaitingMemory = false
@@ -112,7 +109,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
     return this.connection.bufferedBytes + this.writer.pendingBytes
   }
 
-  /** More output is waiting than allowed. */
+  /** Whether more output is waiting than allowed. */
   get isFull(): boolean {
     return this.pausedForOutput || this.isAwaitingMemory
   }
@@ -238,7 +235,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
     this.share?.close()
   }
 
-  /** Stops or resumes reading, because of the requests that the sender already has in flight. */
+  /** Stops or resumes reading, depending on how many requests the sender has in flight. */
   holdInput(hold: boolean): void {
     if (this.pausedForInput === hold || this.closed) return
     this.pausedForInput = hold

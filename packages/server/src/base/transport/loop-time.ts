@@ -6,7 +6,7 @@ import type { Clock } from '@cassiopeia/env'
  */
 export class LoopTime {
   nowMs: number
-  /** Rises with each `refresh`. Results from an earlier reading may be outdated. */
+  /** Counts the calls of `refresh`, so that callers can tell whether a cached result is stale. */
   reading = 0
   private lastWallMs = 0
   private wallReading = -1

@@ -38,13 +38,13 @@ const RENEWAL_MS = 60 * DAY_MS
 const BACKDATED_MS = DAY_MS + 3_600_000
 /** If the clock is now this far behind the certificate's creation, it was wrong at that time. */
 const SET_BACK_MS = 60_000
-/** Files are read at this interval. A watch would miss the links that Kubernetes swaps. */
+/** Files are polled at this interval. A file watch would miss Kubernetes' swaps of symlinks. */
 const RELOAD_MS = 60_000
 /** A new certificate must have the names that clients have asked for within this time. */
 const NAME_KEPT_MS = DAY_MS
-/** How many such names are remembered. Only a wildcard matches more. */
+/** How many such names are remembered. Only a wildcard certificate can match more. */
 const NAMES_KEPT_MAX = 256
-/** Offered by ALPN. The SDK, nodes and Redis clients ask for none, and `curl -0` for the last. */
+/** Offered by ALPN. The SDK, nodes and Redis clients ask for none; `curl -0` needs http/1.0. */
 const PROTOCOLS = ['h2', 'http/1.1', 'http/1.0']
 
 /** The result of reading a node's TLS files again. */
@@ -72,7 +72,7 @@ export class NodeTls {
   host = ''
   /** Set if the nodes check each other's certificates. */
   peers: CheckingPeers | undefined
-  /** Ends what relies on a lapsed certificate. It runs once a second, and after each change. */
+  /** Closes connections whose certificates have lapsed. Runs each second, and after a reload. */
   endLapsed: (() => void) | undefined
   private isRequiredByMap = false
   private lasting: readonly CertificateInfo[] | undefined
@@ -137,13 +137,13 @@ export class NodeTls {
     return this.context.chain
   }
 
-  /** The CAs of `tlsCa`, without those that a later copy replaces. */
+  /** The CAs of `tlsCa`. Of several with the same subject, only the last to expire is listed. */
   get authorities(): readonly CertificateInfo[] {
     this.lasting ??= lastingCas(this.context.authorities)
     return this.lasting
   }
 
-  /** How to dial a peer. Any certificate will do, because the proofs cover the channel. */
+  /** How to dial a peer. Any certificate will do: the secret's proofs are bound to the channel. */
   get dial(): DialTls {
     return { context: this.context }
   }

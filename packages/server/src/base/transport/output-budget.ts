@@ -1,12 +1,12 @@
 import { type Connection, drainHighWaterBytes, type Timer, type Timers } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 
-/** A connection with answers that the other side must take. */
+/** A connection with answers that the other side has yet to read. */
 export interface OutputHolder {
   readonly connection: Pick<Connection, 'bufferedBytes' | 'sentBytes'>
   /**
-   * Returns the memory that its answers no longer need. No event tells when the last of them has
-   * been taken.
+   * Gives back the memory of answers that have been sent. The budget must call this, because no
+   * event signals that the last of them has left.
    */
   trim(): void
   /** Called when memory may have become free for the answer that is waiting for some. */
@@ -18,12 +18,12 @@ export interface OutputHolder {
   onStalled(): void
 }
 
-/** Each connection may have this much output waiting without a lease. Most answers are small. */
+/** Each connection may have this much output waiting uncounted. Most answers are small. */
 const FREE_BYTES = 8 * 1024
 const STEP_BYTES = 64 * 1024
 /**
  * If several connections hold answers, the limit for each is an equal share divided by this. The
- * rest is left for new ones.
+ * rest is left for further connections.
  */
 const CROWD_FACTOR = 16
 /** Answers that are counted after they were made may fill the budget this many times. */
@@ -34,9 +34,9 @@ const CHECK_INTERVAL_MS = 500
 const STALLED_CHECKS_MAX = 6
 
 /**
- * A node's memory for answers that its clients have not taken yet. Each connection leases what its
- * answers need, and returns what has been taken. An answer for which there is no memory is not
- * kept. It is read again when there is some.
+ * Limits a node's memory for answers that its clients have not read yet. Each connection leases the
+ * bytes that its answers need, and gives them back as the answers are sent. An answer for which
+ * there is no memory is not kept: its value is read again when memory is free.
  */
 export class OutputBudget {
   /** Leased by all connections, beyond what each may use without a lease. */
@@ -152,8 +152,8 @@ export class OutputBudget {
   }
 
   /**
-   * If no client has anything to read, the memory is held by answers that wait for earlier ones,
-   * which in turn wait for memory. One of those may then exceed the limit.
+   * If no client has anything to read, the memory is held by answers that wait for earlier answers,
+   * which in turn wait for memory. One of the earlier answers may then exceed the limit.
    */
   private endDeadlock(): void {
     const holders = [...this.holders]
@@ -168,7 +168,7 @@ export class OutputBudget {
 
 /** One connection's part of a node's memory for answers. */
 export class OutputShare {
-  /** This many bytes may wait. */
+  /** The bytes of output that the connection may have waiting. */
   lease = FREE_BYTES
   awaitedBytes = 0
   isClosed = false
@@ -183,19 +183,20 @@ export class OutputShare {
   ) {}
 
   /**
-   * Whether the other connections hold far more than the budget. Some answers cannot ask for memory
-   * before they are made, and are counted afterwards. Large ones must be dropped while this holds.
+   * Whether the other connections hold far more than the budget. That can happen because some
+   * answers are counted only after they were made. While it is true, such answers must be dropped
+   * if they are large.
    */
   get isOverdrawn(): boolean {
     return this.budget.bytes - this.lease > OVERDRAFT_FACTOR * this.budget.bytesMax
   }
 
   /**
-   * Whether an answer may be added that can be sent immediately. If not, the caller tries again
-   * after the next flush, drain or `goOn`.
+   * Whether there is memory for an answer that can be sent immediately. If not, the caller tries
+   * again after the next flush, drain or `goOn`.
    *
-   * @param neededBytes All bytes that would wait then.
-   * @param sendableBytes How many of them are sent before the answer.
+   * @param neededBytes All bytes that would be waiting, including the answer.
+   * @param sendableBytes How many of these are sent before the answer.
    */
   admits(neededBytes: number, sendableBytes: number): boolean {
     // Output after the end is discarded.
@@ -226,7 +227,7 @@ export class OutputShare {
     return this.budget.extend(this, neededBytes, false)
   }
 
-  /** Returns what is left of the lease, if this many bytes are waiting now. */
+  /** Shrinks the lease to the bytes that are waiting now. */
   trim(waitingBytes: number): void {
     if (waitingBytes > FREE_BYTES || this.lease > FREE_BYTES) this.budget.lease(this, waitingBytes)
   }

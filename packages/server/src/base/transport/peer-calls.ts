@@ -21,8 +21,8 @@ interface PendingCall {
 }
 
 /**
- * Calls to other nodes that return promises. They are meant for scans and explanations, not for the
- * hot path.
+ * Calls to other nodes that return promises. They are meant for scans, repair and other control
+ * traffic, not for the hot path.
  */
 export class PeerCalls {
   private readonly pending = new Map<number, PendingCall>()

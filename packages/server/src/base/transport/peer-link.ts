@@ -39,9 +39,9 @@ export interface PeerLinkOwner {
    */
   onPeerOpen(peer: PeerLink, welcome: Welcome): void
   onPeerMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void
-  /** An open connection was lost, or the messages that a resting link has held. */
+  /** An open connection was lost, or a resting link has dropped the messages that it held. */
   onPeerLost(peer: PeerLink): void
-  /** An attempt has failed before `onPeerOpen`. `lastError` says why. */
+  /** An attempt to connect has failed before `onPeerOpen`. `lastError` says why. */
   onPeerUnreached(peer: PeerLink): void
 }
 
@@ -55,8 +55,8 @@ export interface PeerLinkOptions {
   readonly backoffMaxMs: number
   readonly limits: LinkLimits
   /**
-   * Whether the name may stand for several nodes. Each attempt then begins with another of its
-   * addresses. The resolver would not do that: glibc may put the machine's own one first.
+   * Whether the host name may resolve to several nodes. Each attempt then begins with a different
+   * address. The resolver alone would not rotate them: glibc may always put this machine first.
    */
   readonly isAnyNode?: boolean
 }
@@ -67,18 +67,19 @@ export interface PeerLinkOptions {
  *
  *   down ── handshake ──> open ── rest() ──> resting
  *    ^────── lost ────────┘ ^── handshake ────┤ dials when it is needed
- *    └─────────────────── that has failed ────┘
+ *    └────────────────── handshake fails ─────┘
  *
- * A resting link has no connection, but takes messages like an open one. It holds them until the
- * handshake is done, because only then their deadlines can be converted to the peer's clock.
+ * A resting link has closed its idle connection, but still accepts messages. It holds them until
+ * the next handshake is done, because only then can their deadlines be converted to the peer's
+ * clock.
  */
 export class PeerLink implements LinkOwner {
   link: Link | undefined
   /** The handshake is done: messages may be sent. */
   open = false
-  /** The connection was closed because it was idle. True until the next attempt has ended. */
+  /** The connection was closed for being idle. True until the next dial succeeds or fails. */
   isResting = false
-  /** The latest deadline of a request, or the latest other use, by the monotonic clock. */
+  /** The link must not rest before this monotonic time: its latest deadline or use. */
   neededUntilMs = 0
   readonly pace: PingPace
   readonly tracing: Tracing | undefined
@@ -89,9 +90,9 @@ export class PeerLink implements LinkOwner {
   isLeaving = false
   /** The peer's index in the cluster map; -1 until there is one. */
   member = -1
-  /** The id of the node that has answered last. It is kept while the connection is down. */
+  /** The node id from the latest handshake. It is kept while the connection is down. */
   nodeId: string | undefined
-  /** Counts the peer's starts. `clock` is that of the latest one. */
+  /** Rises each time the peer starts. `clock` tracks the clock of this generation only. */
   generation = 0
   /** The release that the peer runs. Undefined until it has been reached. */
   version: string | undefined
@@ -101,14 +102,11 @@ export class PeerLink implements LinkOwner {
   featureLevelMax: number | undefined
   /** The latest format of cluster maps that the peer reads. */
   mapFormat = 1
-  /**
-   * Whether the peer has SERIAL operations, and reads the cells that they write. Undefined until it
-   * has been reached.
-   */
+  /** Whether the peer supports SERIAL operations and their cells. Undefined until reached. */
   isSerial: boolean | undefined
-  /** Whether the peer hands over its promises when replicas change. */
+  /** Whether the peer hands over its Paxos promises when a key's replicas change. */
   movesPromises = false
-  /** Whether the peer reads short cursors of watches. */
+  /** Whether the peer can read the short form of a watch's cursor. */
   readsShortPlaces = false
   /** Whether the peer reads streams with consumer groups. Undefined until it has been reached. */
   knowsGroups: boolean | undefined
@@ -119,8 +117,8 @@ export class PeerLink implements LinkOwner {
   /** Why the latest attempt has failed, for errors and status. */
   lastError: CassioError | undefined
   /**
-   * Times the answers to reads, and to pings if there are no reads. So a peer that was slow, and
-   * gets no reads any more, is still measured.
+   * Times the answers to reads, and to pings if there are no reads. Pings keep the estimate current
+   * for a slow peer that no longer gets reads.
    */
   private answers = new LatencyEstimate()
   readonly clock = new RemoteClock()
@@ -128,7 +126,7 @@ export class PeerLink implements LinkOwner {
   clockAheadMaxMs = Number.POSITIVE_INFINITY
   /** When the latest attempt to connect began, by the monotonic clock. */
   dialledMs = 0
-  /** This node's certificates in that attempt, as `TlsContext.chainText`. */
+  /** The certificate chain that this node presented in the latest attempt to connect. */
   shownChain: string | undefined
 
   private handshake: DiallerHandshake | undefined
@@ -155,7 +153,6 @@ export class PeerLink implements LinkOwner {
     this.tracing = ports.tracing
   }
 
-  /** Whether the link takes messages. */
   get isUsable(): boolean {
     return this.open || this.isResting
   }
@@ -213,12 +210,12 @@ export class PeerLink implements LinkOwner {
     this.open = false
   }
 
-  /** Whether a message of this size would be taken now. */
+  /** Whether the link has room to queue a message of this size now. */
   hasBudgetFor(bytes: number): boolean {
     return this.open ? this.link!.hasBudgetFor(bytes) : this.isResting && this.held.fits(bytes)
   }
 
-  /** Call it before a request is written to the open link. @param deadlineMs By the local clock. */
+  /** Call it before writing a request to the open link. The deadline is by the local clock. */
   use(deadlineMs: number): void {
     if (deadlineMs > this.neededUntilMs) this.neededUntilMs = deadlineMs
     if (!this.pace.onUse()) return
@@ -227,10 +224,10 @@ export class PeerLink implements LinkOwner {
   }
 
   /**
-   * Runs `send` now, or when a resting link has opened. If it cannot open, `onPeerLost` is called
-   * instead.
+   * Runs `send` now, or as soon as a resting link has opened. If the link fails to open,
+   * `onPeerLost` is called instead.
    * @param bytes The size of the message.
-   * @returns false if the link is down, or holds too much already.
+   * @returns false if the link is down, or holds too many bytes already.
    */
   whenOpen(bytes: number, send: () => void): boolean {
     if (this.open) send()
@@ -262,10 +259,7 @@ export class PeerLink implements LinkOwner {
     this.answers.onAnswer(sequence, this.ports.time.nowMs)
   }
 
-  /**
-   * Converts a time on this node's monotonic clock to the latest time that the peer's clock may
-   * show then.
-   */
+  /** Converts a local monotonic time to the lowest time that the peer's clock can show then. */
   deadlineFor(localMs: number): number {
     return this.clock.at(localMs)
   }
@@ -434,8 +428,8 @@ export class PeerLink implements LinkOwner {
     this.lastError = undefined
     this.owner.onPeerOpen(this, welcome)
     if (!this.open) return
-    // The back-off ends only now. Otherwise a peer that is refused after each handshake would be
-    // dialled without pause.
+    // The back-off is reset only after the owner has accepted the peer. Otherwise a peer that is
+    // refused after each handshake would be dialled without pause.
     this.backoff.reset()
     // The WELCOME may have travelled slowly, so the peer's clock is read again immediately.
     this.ping(link, this.ports.time.nowMs)
@@ -459,7 +453,6 @@ export class PeerLink implements LinkOwner {
     this.ping(link, now)
   }
 
-  /** Sends a ping, and schedules the next one. */
   private ping(link: Link, nowMs: number): void {
     const at = link.begin(MessageType.PING, 8)
     link.writer.buffer.writeDoubleBE(nowMs, at)

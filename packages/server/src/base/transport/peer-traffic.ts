@@ -1,10 +1,10 @@
-/** The bytes of frames that have been exchanged with some nodes, without those of TLS and TCP. */
+/** Bytes of frames exchanged with a node or a group of nodes, without TLS and TCP overhead. */
 export interface Traffic {
   sentBytes: number
   receivedBytes: number
 }
 
-/** Counts the traffic with each other node since the start, on the connections of both sides. */
+/** Counts the traffic with each other node since the start, on dialled and accepted links. */
 export class PeerTraffic {
   private readonly byNode = new Map<string, Traffic>()
 
@@ -15,7 +15,7 @@ export class PeerTraffic {
     return traffic
   }
 
-  /** Sums the traffic by groups of nodes. @param groupOf Undefined leaves a node out. */
+  /** Sums the traffic by group. Nodes for which `groupOf` returns undefined are left out. */
   sumBy(groupOf: (nodeId: string) => string | undefined): ReadonlyMap<string, Traffic> {
     const sums = new Map<string, Traffic>()
     for (const [nodeId, { sentBytes, receivedBytes }] of this.byNode) {

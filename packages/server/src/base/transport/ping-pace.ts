@@ -1,6 +1,6 @@
 /** An idle link waits this many intervals between pings. */
 const IDLE_INTERVALS = 5
-/** A pong that takes longer is a poor reading of the peer's clock, so the next one is needed soon. */
+/** A slower pong is a poor reading of the peer's clock, so the link keeps pinging often. */
 const PROMPT_MS = 250
 
 /**
@@ -13,10 +13,9 @@ export class PingPace {
   private isSlow = false
   private isUsed = false
   private pingedMs = 0
-  /** Whether the latest ping was answered, and whether promptly. */
   private isAnswered = false
   private isPrompt = false
-  /** Until then the peer had nothing to answer. */
+  /** Silence before this time does not count, because the peer had no ping to answer. */
   private excusedMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly intervalMs: number) {}
@@ -27,7 +26,7 @@ export class PingPace {
     this.isPrompt = false
   }
 
-  /** Notes a request. @returns whether a long pause ends with it, so that a ping is due now. */
+  /** Notes a request. @returns whether the link was pinging slowly, and must ping now. */
   onUse(): boolean {
     this.isUsed = true
     return this.isSlow

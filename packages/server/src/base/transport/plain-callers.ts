@@ -12,7 +12,7 @@ export const REDIS_REFUSAL =
   `ERR CASSIO_TLS_REQUIRED ${REQUIRED}: use rediss://, or redis-cli --tls --cacert ca.crt ` +
   '(cassio cert ca prints that file)'
 
-/** @param knowsCode Earlier releases would report CASSIO_TLS_REQUIRED as an unreadable error. */
+/** @param knowsCode False for old releases, which cannot decode CASSIO_TLS_REQUIRED. */
 export function nativeRefusal(knowsCode: boolean): CassioError {
   const advice =
     "Use a version of Cassiopeia that has TLS, and do not turn it off. Without a secret, add the client option 'tls'."
@@ -29,7 +29,7 @@ export class PlainCallers<Caller> {
   accepted = 0
   private readonly callers = new Map<Caller, { kind: keyof PlainConnections; host: string }>()
   private readonly byHost = new Map<string, number>()
-  /** The latest other machine that has connected since the last report. */
+  /** The latest remote host that has connected in plain text since the last `report`. */
   private unreported: string | undefined
   private reportedMs = Number.NEGATIVE_INFINITY
 

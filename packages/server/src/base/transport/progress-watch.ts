@@ -1,31 +1,30 @@
 import type { Connection, Timer, Timers } from '@cassiopeia/env'
 
-/** The state of a connection, as `ProgressWatch` checks it. */
 export interface Progress {
   readonly closed: boolean
   /** This side has stopped reading. */
   readonly paused: boolean
-  /** Whether part of a message has arrived. `messages` counts the whole ones before it. */
+  /** Whether a message has partly arrived. `messages` counts the complete messages. */
   readonly assembling: boolean
   readonly messages: number
-  /** Bytes that the other side has not taken yet. */
+  /** Bytes that the other side has not read yet. */
   readonly outputBytes: number
   readonly connection: Pick<Connection, 'sentBytes'>
-  /** The other side gets no more answers before it takes some. */
+  /** The other side gets no more answers until it has read some of the output. */
   readonly isFull: boolean
 }
 
 /**
- * A caller counts as stalled when it has read nothing for this many times `frameTimeoutMs`. This is
- * longer than the limit for a message, because the system may report a batch of output as taken
- * only when all of it is.
+ * A caller counts as stalled when it has read nothing for this many times `frameTimeoutMs`. Reading
+ * gets more time than sending, because the operating system may report progress only when a whole
+ * batch of output has been sent.
  */
 const STALLED_CHECKS_MAX = 6
 
 /**
- * Checks a connection every `frameTimeoutMs`. A message is late if it had begun by the last check
- * and is still incomplete, unless this side has stopped reading. A caller has stalled if it must
- * take answers first, and has taken nothing in several checks.
+ * Checks a connection every `frameTimeoutMs`. An incoming message is late if it had begun by the
+ * last check and is still incomplete, unless this side has stopped reading. A caller has stalled if
+ * its output is full or closed, and it has read nothing for several checks.
  */
 export class ProgressWatch {
   private messagesAtLastCheck = -1
@@ -55,7 +54,7 @@ export class ProgressWatch {
   private check(): void {
     const { assembling, messages, paused, outputBytes, isFull, closed } = this.progress
     const { sentBytes } = this.progress.connection
-    // After the end, the other side may still have to take some output.
+    // A closed connection is watched until the other side has read the remaining output.
     if (closed && outputBytes === 0) return
     const isStalled = (isFull || closed) && outputBytes > 0 && sentBytes === this.sentAtLastCheck
     this.stalledChecks = isStalled ? this.stalledChecks + 1 : 0

@@ -4,18 +4,18 @@ export type Protocol = 'native' | 'redis' | 'http' | 'http2'
 
 /** The first line of an HTTP request without its line feed, as latin1. */
 export const HTTP_REQUEST_LINE = /^[a-z]+ [!-\xff]+ HTTP\/\d(\.\d)?\s*$/i
-/** The beginning of such a line. */
+/** Matches any prefix of an HTTP request line. */
 const HTTP_BEGINNING = /^[a-z]+( ([!-\xff]+( (H(T(T(P(\/.*)?)?)?)?)?)?)?)?$/is
-/** A longer first line is left to the reader of Redis commands, because a key may be long. */
+/** A longer first line is treated as a Redis command, because a Redis key may be long. */
 const FIRST_LINE_BYTES_MAX = 16 * 1024
 /** The first line of the preface of HTTP/2. */
 const HTTP2_LINE = 'PRI * HTTP/2.0\r'
 const LF = 10
 
 /**
- * Returns the protocol of a connection, by all bytes that have arrived so far. Undefined while they
- * may still become either an HTTP request or a command that a person types: `GET /live HTTP/1.1`,
- * or `GET /live`. Pure.
+ * Detects the protocol of a connection from the bytes that have arrived so far. Returns undefined
+ * while they may still become either an HTTP request (`GET /live HTTP/1.1`) or an inline Redis
+ * command (`GET /live`). Pure.
  */
 export function protocolOf(bytes: Buffer): Protocol | undefined {
   const first = bytes[0]!

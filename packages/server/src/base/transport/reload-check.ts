@@ -11,13 +11,12 @@ import {
  * Predicts whether peers or clients would refuse a node's new TLS files. Open connections would
  * hide such a mistake until they end, long after its cause is forgotten.
  *
- * Some rules hold for any certificate: dates, uses, and the name that peers check. A node cannot
- * know which CAs its clients trust, or by which names they call it. So the other rules compare: new
- * files must pass the checks that the earlier ones have passed. They are dropped once the earlier
- * certificate has expired, because nothing is gained by keeping it.
+ * Some rules hold for any certificate: dates, key usages, and the name that peers check. But a node
+ * cannot know which CAs its clients trust, or by which names they call it. So the new files must
+ * also pass every check that the earlier files passed. This comparison is skipped once the earlier
+ * certificate has expired, because keeping that certificate gains nothing.
  */
 
-/** The texts of a node's files, and the context that was made of them. */
 export interface LoadedFiles {
   readonly material: TlsMaterial
   readonly context: TlsContext
@@ -49,7 +48,7 @@ export interface ReloadTerms {
 
 /**
  * @returns why the node should keep its earlier certificate; undefined if there is no reason.
- * @throws Error if no handshake is possible with the new one.
+ * @throws Error if no handshake is possible with the new certificate.
  */
 export async function objectionToCertificate(
   earlier: LoadedFiles,
@@ -67,9 +66,9 @@ export async function objectionToCertificate(
 }
 
 /**
- * New CAs may shut some nodes out, since that is how their certificates are revoked. They must not
- * shut this node out, or leave it in a minority. A CA must not be lost because of a flaw in the
- * file, since the logins that rely on it would end.
+ * A new CA file may shut some nodes out, since that is how their certificates are revoked. But it
+ * must not shut this node out, or leave this node in a minority. Nor may a CA be lost through a
+ * flaw in the file, since the logins that rely on that CA would end.
  * @returns why the node should keep its earlier CAs; undefined if there is no reason.
  */
 export function objectionToCas(
@@ -92,7 +91,7 @@ export function objectionToCas(
   return `lacks the CA of ${shutOut.map(([address]) => address).join(', ')}: ${advice}`
 }
 
-/** When the first link of a chain expires. */
+/** Returns the earliest time at which a certificate of the chain expires. */
 export function endOf(chain: readonly Pick<CertificateInfo, 'validToMs'>[]): number {
   return Math.min(...chain.map(({ validToMs }) => validToMs))
 }
@@ -124,7 +123,7 @@ function lostName(earlier: CertificateInfo, next: CertificateInfo, terms: Reload
   return `${path} has none of the names of the earlier certificate, such as ${earlier.names[0]}`
 }
 
-/** This needs no CA file, which a node that only serves clients often lacks. */
+/** Detects a missing intermediate CA. It needs no CA file, which many nodes do not have. */
 function lostIntermediate(
   earlier: readonly CertificateInfo[],
   next: readonly CertificateInfo[],
@@ -150,13 +149,13 @@ async function refusalByPeers(earlier: TlsContext, next: TlsContext, terms: Relo
   return `${refusers.join(', ')} would refuse ${path}: add the CA "${issuer}" to --tls-ca there`
 }
 
-/** Clients probably trust the node's own CAs, or the public ones, if these knew the earlier one. */
+/** Tests with the node's own CAs and the public CAs, if they accepted the earlier chain. */
 async function refusalByClients(earlier: LoadedFiles, next: LoadedFiles, terms: ReloadTerms) {
   const { tls, earlierCa, path } = terms
   const own = earlierCa === undefined ? [] : [{ ca: `${earlierCa}\n${next.material.ca}` }]
   for (const trust of [...own, { trustsPublicCas: true }]) {
     const client = tls.context(trust)
-    // An earlier certificate that allows no handshake sets no standard.
+    // If the earlier certificate allows no handshake, there is nothing to compare with.
     const before = await tls.rehearse(earlier.context, client).catch(() => undefined)
     const { problem } = (await tls.rehearse(next.context, client)).server
     if (before?.server.isTrusted === true && problem !== undefined) {

@@ -1,17 +1,17 @@
 import { type Clock, Sleeper, type Timers } from '@cassiopeia/env'
 
-/** A rate that was not used for this long may be caught up on, because timers are not exact. */
+/** Senders may catch up on this much unused time, because timers are not exact. */
 const BURST_MS = 20
 
 /**
- * Limits what a node sends to other datacenters in the background: hints, and the cells of moves
- * and repairs. Senders take turns in the order in which they ask. A message of any size may go once
- * the earlier ones are paid for. Each sender waits for its turn, which bounds the queue.
+ * Limits the rate of background traffic to other datacenters: hints, and the cells of moves and
+ * repairs. Senders go in the order in which they ask. A message of any size may go once the earlier
+ * messages have had their time at this rate. Each sender waits, which bounds the queue.
  */
 export class RemoteRate {
-  /** The number of bytes that were booked. */
+  /** The total of all bytes passed to `spend` and `take`. */
   bytes = 0
-  /** The bytes booked so far use up the rate until this time. */
+  /** The bytes counted so far use up the rate until this time. */
   private paidUntilMs = Number.NEGATIVE_INFINITY
   private readonly waiting = new Set<Sleeper>()
   private closed = false
@@ -29,14 +29,14 @@ export class RemoteRate {
     return Math.max(0, this.paidUntilMs - this.ports.clock.monotonicMs())
   }
 
-  /** Books bytes that are sent without waiting. */
+  /** Counts bytes that are sent without waiting. */
   spend(bytes: number): void {
     const fromMs = Math.max(this.paidUntilMs, this.ports.clock.monotonicMs() - BURST_MS)
     this.paidUntilMs = fromMs + (bytes * 1_000) / this.bytesPerSecondMax
     this.bytes += bytes
   }
 
-  /** Books bytes, and resolves when they may be sent. */
+  /** Counts bytes, and resolves when they may be sent. */
   async take(bytes: number): Promise<void> {
     const { waitMs } = this
     this.spend(bytes)
@@ -47,7 +47,7 @@ export class RemoteRate {
     this.waiting.delete(sleeper)
   }
 
-  /** Ends all waits, also later ones. */
+  /** Ends all waits. Later calls of `take` do not wait. */
   close(): void {
     this.closed = true
     for (const sleeper of this.waiting) sleeper.wake()

@@ -4,8 +4,8 @@
  * the same turn.
  *
  * The jobs of one protocol share one slice of time in each turn, and the oldest job goes first.
- * Each waiter is woken by a `soon` of its own. So its promises have run, and their time is counted,
- * before the next waiter is considered.
+ * Each waiting job is woken by a separate `timers.soon` callback. So the job's promises have run,
+ * and their time is counted, before the next job is considered.
  *
  * Rejected:
  * - A slice for each job: a hundred jobs would take a hundred slices in one turn.
@@ -23,7 +23,7 @@ import { SLICE_MS, type TurnClock } from './turn-clock'
 export const WAKES_MAX = 256
 
 export class TimeSlices {
-  /** The oldest job first. A job has at most one entry, so the limits on requests bound this. */
+  /** Oldest first. A job has at most one entry, so the limits on requests bound the length. */
   private readonly waiting: { readonly job: number; resume(): void }[] = []
   private jobs = 0
   private readonly sliceMs: number
@@ -46,7 +46,7 @@ export class TimeSlices {
     return this.jobs
   }
 
-  /** Whether a running job must `wait` before its next step. It never overtakes an older one. */
+  /** Whether the job must `wait`, because an older job waits or the slice is used up. */
   mustWait(job: number): boolean {
     return (this.waiting[0]?.job ?? job) < job || !this.enterSlice()
   }
@@ -62,7 +62,7 @@ export class TimeSlices {
     })
   }
 
-  /** One call is pending for each of the first `WAKES_MAX` waiters. */
+  /** One call of `wake` is scheduled for each of the first `WAKES_MAX` waiters. */
   private readonly wake = (): void => {
     invariant(this.waiting.length > 0, 'a wake-up has a waiter')
     const hasTime = this.enterSlice()

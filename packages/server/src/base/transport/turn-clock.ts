@@ -1,11 +1,11 @@
 /**
  * Decides how long interruptible work may run in one turn of the event loop. Redis commands, HTTP
- * lists, large calls, Paxos rounds and transactions all ask the node's one clock, and each keeps
- * its own queue.
+ * lists, large calls, Paxos rounds and transactions share one `TurnClock` per node, but each kind
+ * of work keeps its own queue.
  *
- * Work gets a whole slice, unless other work has already used up a slice in this turn. Later work
- * gets a quarter. The clock learns of a used-up slice only from `isOver`. So short work costs only
- * readings of the time, and work that ends without asking is not counted.
+ * Work gets a whole slice of time (`SLICE_MS`). Once some work has used up a slice, later work in
+ * the same turn gets a quarter of a slice. The clock learns of a used-up slice only from `isOver`.
+ * So short work only pays for reading the time, and work that never calls `isOver` is not counted.
  *
  * Rejected: to give later work no time at all. The same queue would come first in every turn, so
  * the other queues would starve.

@@ -28,7 +28,7 @@ import { type DigestedPassword, describeEdit, parseEdit } from './parse-edit'
 const CONFIRM_MS = 2_000
 const REFUSALS_MS = 1_000
 
-/** The answer of the voters' leader to an edit. */
+/** The Raft leader's answer to an edit. */
 export type EditDecision = Omit<AccessAnswer, 'pending'>
 
 export interface AccessCallsParts {
@@ -36,7 +36,7 @@ export interface AccessCallsParts {
   readonly membership: Membership
   readonly calls: PeerCalls
   readonly random: Random
-  /** Lets the voters decide on an edit. */
+  /** Proposes an edit to the Raft group, and resolves with the decision. */
   readonly decide: (
     edit: AccessEdit<HashedPassword> & EditId,
     deadlineMs: number,
@@ -47,7 +47,7 @@ export interface AccessCallsParts {
 export class AccessCalls {
   constructor(private readonly parts: AccessCallsParts) {}
 
-  /** @returns undefined for other methods. The table of needs has been checked before. */
+  /** @returns undefined for other methods. `checkCall` has already checked the permissions. */
   answerClient(method: string, params: unknown, deadlineMs: number, login: Login): unknown {
     if (method === 'whoami') return login.whoami()
     if (method === 'users') return this.users()
@@ -92,7 +92,7 @@ export class AccessCalls {
     }
   }
 
-  /** @returns nothing if the grant's keyspace was purged. */
+  /** Adds the name of the grant's keyspace. Returns an empty list if the keyspace was purged. */
   private withName(grant: Grant): Grant[] {
     if (grant.keyspaceId === undefined) return [grant]
     const keyspace = this.parts.access.keyspaceName(grant.keyspaceId)
@@ -129,7 +129,7 @@ export class AccessCalls {
     return { ...decided, pending: await this.membersWithout(decided.epoch) }
   }
 
-  /** A caller that sends an edit once needs no id. This node may still repeat it to the leader. */
+  /** Returns the edit's id, or makes one up: this node may have to resend it to the leader. */
   private idOf(params: unknown): Buffer {
     const { editId = this.parts.random.bytes(EDIT_ID_BYTES) } = params as Partial<EditId>
     if (editId instanceof Uint8Array && editId.length === EDIT_ID_BYTES) return Buffer.from(editId)
@@ -145,7 +145,7 @@ export class AccessCalls {
     const salt = access.saltOf(edit.name)
     const hashed = async (rule: UserRule<DigestedPassword>): Promise<UserRule<HashedPassword>> => {
       if (!('sha256' in rule)) return rule
-      // In the line of its host, an administrator would wait behind the guesses from there.
+      // Edits have their own queue, so that they do not wait behind guesses from the same host.
       const line = `${hostOf(login.origin)} edits`
       return { do: rule.do, hash: await access.hasher.hash(rule.sha256, salt, line) }
     }
@@ -211,7 +211,10 @@ function namesBackup(rule: UserRule<DigestedPassword>): boolean {
   return rule.do === 'grant' && rule.kind === 'backup'
 }
 
-/** Users may revoke all their own tokens, unless they have logged in with one. */
+/**
+ * Returns the permission that an edit needs. Any user may revoke all of its own tokens, unless it
+ * has logged in with a token.
+ */
 function needOf(edit: AccessEdit<DigestedPassword>, login: Login): Need {
   const { user, principal } = login
   if (edit.do === 'tls') return 'members'
@@ -226,8 +229,8 @@ function needOf(edit: AccessEdit<DigestedPassword>, login: Login): Need {
 }
 
 /**
- * Whether the caller revokes this id as its owner, and not as an administrator. A token may end
- * itself unless it is narrowed, because that would also end its original.
+ * Whether the caller revokes this id as its owner, and not as an administrator. A token may revoke
+ * itself only if it has no caveats: a narrowed token shares its id with the original.
  */
 function revokesOwn(id: string, login: Login): boolean {
   const { user, principal, permissions } = login

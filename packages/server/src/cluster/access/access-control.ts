@@ -72,15 +72,15 @@ export interface AccessParts {
 }
 
 /**
- * Stamps may be a little ahead of any clock. The error for an expired token mentions their lead
- * only if it is larger than this.
+ * The stamp clock may be a little ahead of the wall clock. The error for an expired token mentions
+ * this lead only if it is larger than this.
  */
 const LEAD_SHOWN_MS = 10_000
 const WRONG_SECRET = 'the shared secret is missing or wrong'
 const WRONG_PASSWORD = 'the user or the password is wrong, or the user is disabled'
 
 const EVERY = PrefixSet.ALL.prefixes
-/** The permissions that `cassio1.` tokens have always had. They do not include managing users. */
+/** The permissions of the older HTTP tokens (`cassio1.`). They do not include managing users. */
 const HTTP_TOKEN_WRITER = Permissions.of({
   read: EVERY,
   write: EVERY,
@@ -99,7 +99,7 @@ const BROWSER_PERMISSIONS = Permissions.of({
  * parts of this folder:
  *
  * - `PasswordGuard` limits guesses, and `PasswordHasher` computes the hashes;
- * - `Login` checks a caller's requests against the table in `needs/`;
+ * - `Login` checks a caller's requests against the tables of required permissions in `needs/`;
  * - `UserDirectory` (`authorization.ts`) gives an authenticated caller its permissions;
  * - `AccessCalls` and `editAccess` change users and revoke tokens, through the cluster map;
  * - `UserQuotas` counts the connections and requests of users that have limits;
@@ -117,7 +117,7 @@ export class AccessControl implements LoginOwner {
   directory = new UserDirectory(NO_USERS)
   private readonly guard: PasswordGuard
   private clusterId: string | undefined
-  /** The node's own secret comes first. */
+  /** All accepted secrets. The first is the node's own, and signs new tokens. */
   private readonly secrets: readonly string[]
   private readonly secretDigests: readonly Buffer[]
   private tokenKeys: readonly Buffer[] = []
@@ -139,14 +139,14 @@ export class AccessControl implements LoginOwner {
     return this.secrets.length > 0
   }
 
-  /** Logs in a caller that has proven the secret in the handshake, or any if there is none. */
+  /** Logs in a caller that has proven the secret, or any caller if the cluster has no secret. */
   rootLogin(origin: Origin): Login {
     return this.admit(this.rootPrincipal, origin)
   }
 
   /**
    * Logs a caller in. It returns a promise for wrong credentials, which are refused after a second,
-   * and for a right password that has to wait for its turn or its hash.
+   * and for a right password that must wait in `PasswordGuard` or for its hash.
    * @throws CassioError CASSIO_UNAUTHORIZED; CASSIO_UNAVAILABLE while the node has no cluster map,
    *   or cannot judge a token because its clock is wrong; CASSIO_OVERLOADED.
    */
@@ -180,8 +180,8 @@ export class AccessControl implements LoginOwner {
   }
 
   /**
-   * Records that a caller's certificate is not trusted, or no longer.
-   * @returns the error, which names the cause; undefined if it has none, or a trusted one.
+   * Records a failed login if the caller's certificate is not trusted.
+   * @returns the error, which names the cause; undefined if there is no untrusted certificate.
    */
   refuseCertificate({ channel, protocol, remote }: Origin): CassioError | undefined {
     const certificate = channel?.certificate
@@ -219,8 +219,8 @@ export class AccessControl implements LoginOwner {
   }
 
   /**
-   * Issues a token. Users get their own; those of others need the permission 'users'. A token never
-   * gets another one, which would outlive its caveats and its revocation.
+   * Issues a token for the user `name`. A token for another user needs the permission 'users'. A
+   * caller with a token is refused, since the new token would escape its caveats and revocation.
    * @throws CassioError CASSIO_FORBIDDEN, CASSIO_INVALID, CASSIO_REFUSED, CASSIO_UNAVAILABLE.
    */
   issueToken(caller: Login, name: string, ttlMs: number): TokenAnswer {
@@ -348,8 +348,9 @@ export class AccessControl implements LoginOwner {
   }
 
   /**
-   * A token's proof has 256 bits and cannot be guessed, so tokens wait for no turn. A forged one
-   * gets the delay of a wrong password. A genuine one that has ended is refused immediately.
+   * A token's proof has 256 bits and cannot be guessed, so tokens skip the limit on guesses. A
+   * forged token is delayed like a wrong password. An expired or revoked token is refused
+   * immediately.
    */
   private logInByToken(name: string, text: string, origin: Origin): Login | Promise<never> {
     if (this.clusterId === undefined) throw this.parts.notFormed()

@@ -5,8 +5,8 @@ import { CassioError } from '@cassiopeia/protocol'
 const WAITING_CHARS_MAX = 4 * 1024 * 1024
 
 /**
- * Appends lines to a file. It is opened for each batch, so logrotate may move it at any time.
- * Requests never wait for it, and a disk that fails loses lines but fails no request.
+ * Appends lines to a file. The file is opened for each batch, so logrotate may move it at any time.
+ * Requests never wait for the disk: a failing disk loses lines, but fails no request.
  */
 export class AuditFile {
   /** How many lines were lost since `takeDropped`. */

@@ -15,11 +15,10 @@ export type AuditEvent = Omit<AuditEntry, 'atMs' | 'firstMs' | 'count' | 'node'>
 export const REFUSALS_KEPT = 128
 /** Repetitions of an event within this time are merged into one further line. */
 const WINDOW_MS = 60_000
-/** How many different events of one kind are counted in a window. */
+/** How many distinct events of one kind are tracked in a window. */
 const COUNTED_MAX = 1_024
 
 export interface AuditOptions {
-  /** This node's address. */
   readonly node: string
   /** Reads and writes of keys with these prefixes are recorded. */
   readonly prefixes: readonly string[]
@@ -32,14 +31,13 @@ export interface AuditOptions {
  * host are counted, and written as one line at the end of the minute.
  *
  * Everything that was permitted gets a line. When there are too many distinct refusals or failed
- * logins, further ones are counted but not written, because an attacker could fill the disk with
- * them.
+ * logins, further ones are only counted, because an attacker could fill the disk with them.
  */
 export class AuditLog {
   readonly prefixes: PrefixSet
-  /** The latest refusals by their names, the newest last. */
+  /** The latest refusals, the newest last. The key is the event as JSON (see `note`). */
   private readonly latest = new BoundedMap<AuditEntry>({ entriesMax: REFUSALS_KEPT })
-  /** The events of this window by their kind and name, each with its unwritten repetitions. */
+  /** The events of this window, by kind and then by JSON, with their unwritten repetitions. */
   private readonly counted = new Map<string, Map<string, AuditEntry | undefined>>()
   private dropped = 0
   private windowStartMs: number

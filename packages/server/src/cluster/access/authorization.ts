@@ -15,11 +15,10 @@ import {
 
 /**
  * Authorization: the rule that gives an authenticated caller its permissions. A node applies it at
- * the login, and again whenever users change or a token may have expired. `AccessControl` checks
- * the credentials before. Pure.
+ * the login, after `AccessControl` has checked the credentials, and again whenever users change or
+ * a token may have expired. Pure.
  */
 
-/** Where a caller comes from. */
 export interface Origin {
   readonly protocol: AuditEntry['protocol']
   /** HOST:PORT. */
@@ -39,8 +38,8 @@ export function hostOf({ remote }: Pick<Origin, 'remote'>): string {
 }
 
 /**
- * Whether the caller is on this machine. Sockets write each address in one way only, so this need
- * not parse it as `isLoopbackHost` does, which is too slow for every HTTP request.
+ * Whether the caller is on this machine. Sockets report addresses in canonical form, so a pattern
+ * is enough. `isLoopbackHost` parses the address, which is too slow for every HTTP request.
  */
 export function isOnLoopback({ remote }: Pick<Origin, 'remote'>): boolean {
   return /^(?:127\.|\[::1\]|\[::ffff:127\.)/.test(remote)
@@ -48,7 +47,7 @@ export function isOnLoopback({ remote }: Pick<Origin, 'remote'>): boolean {
 
 /** An authenticated caller. */
 export type Principal =
-  /** Its permissions do not depend on its user. */
+  /** A caller with fixed permissions, which are not looked up in the cluster map. */
   | {
       readonly method: LoginMethod
       readonly user: string

@@ -6,13 +6,13 @@ import { REDIS_NEEDS } from './needs/redis'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Scans and watches are limited to the readable keys, and `AccessCalls` checks each edit. */
+/** Scans and watches are filtered to readable keys later, and `AccessCalls` checks edits. */
 const CHECKED_LATER: ReadonlySet<string> = new Set(['scan', 'scan-by-key', 'watch', 'access'])
 
 /**
- * Checks a client's call against the table of needs.
+ * Checks that the caller has the permission that `CALL_NEEDS` requires for this call.
  * @throws CassioError as `Login.check`; CASSIO_INVALID for a method without an entry, and for a
- *   colocated key, which not even the root user may name.
+ *   colocated (internal) key, which not even the root user may name.
  */
 export function checkCall(login: Login, method: string, params: unknown): void {
   const { key, command, action, reads, writes } = (params ?? {}) as Fields
@@ -46,7 +46,6 @@ export function checkCall(login: Login, method: string, params: unknown): void {
   }
 }
 
-/** Returns the keys that a call names. */
 export function keysOfCall(params: unknown): Uint8Array[] {
   const { key, reads, writes } = (params ?? {}) as Fields
   const keys = key instanceof Uint8Array ? [key] : []

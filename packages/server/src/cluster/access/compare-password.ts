@@ -26,8 +26,8 @@ export function compareSecret(digests: readonly Buffer[], secrets: readonly Buff
 }
 
 /**
- * The password of a user that does not exist is hashed too, so the time shows nothing.
- * @param findUser Returns the user as it is now; it may change while the password waits.
+ * The password is hashed even for an unknown user, so timing does not reveal which users exist.
+ * @param findUser Returns the user as it is now; the user may change while the login waits.
  */
 export function comparePassword(
   digests: readonly Buffer[],

@@ -31,15 +31,14 @@ export const ACCESS_BYTES_MAX = 256 * 1024
 export const GRANTS_MAX = 64
 export const PASSWORDS_MAX = 8
 /**
- * Users can revoke their own tokens, and log out, while the map has fewer revoked ids than this:
- * of that user, and in all. So they leave most of its space to administrators.
+ * Users can revoke their own tokens, and log out, only up to these numbers of revoked ids: per
+ * user, and in total. That leaves most of `ACCESS_BYTES_MAX` to administrators.
  */
 export const OWN_REVOKED_MAX = 256
 export const ALL_REVOKED_MAX = 4_096
 /** A revoked token is remembered this long after its expiry, for nodes whose clocks are behind. */
 const REVOKED_SLACK_MS = 2 * 86_400_000
 
-/** A password that a node has hashed. */
 export type HashedPassword = { readonly hash: Buffer }
 
 export interface EditContext {
@@ -47,18 +46,18 @@ export interface EditContext {
   readonly epoch: number
   /** A time that has certainly passed. */
   readonly passedMs: number
-  /** The keyspaces of the map. Grants in others are removed, because ids never return. */
+  /** The map's keyspaces. Grants in any other keyspace are removed, since ids are not reused. */
   readonly keyspaces?: readonly Keyspace[] | undefined
 }
 
 export interface EditResult {
   readonly access: ClusterAccess
-  /** See `AccessAnswer`. If it is 0, `access` is the same as before. */
+  /** How many users, tokens or settings changed. If 0, `access` is the same as before. */
   readonly changed: number
 }
 
 /**
- * Applies an edit. The leader of the voters calls this, and proposes the result. Pure.
+ * Applies an edit. The Raft leader calls this, and proposes the result. Pure.
  * @throws CassioError CASSIO_REFUSED.
  */
 export function editAccess(
@@ -98,7 +97,7 @@ function checkOwnRevoked(revoked: readonly string[], id: string): void {
   }
 }
 
-/** Other edits are never refused for their size, so access can always be taken away. */
+/** Only edits that add entries are refused for size, so access can always be taken away. */
 function addsEntries(edit: AccessEdit<HashedPassword>): boolean {
   if (edit.do !== 'change-user') return edit.do !== 'remove-users' && edit.do !== 'tls'
   return edit.rules.some((rule) => rule.do === 'grant' || rule.do === 'add-password')
@@ -125,8 +124,8 @@ function apply(access: ClusterAccess, edit: AccessEdit<HashedPassword>, epoch: n
 }
 
 /**
- * The epochs of a backup mean nothing here. An existing user keeps its own, so its connections
- * stay and its revoked tokens do not return. Revoked ids and the TLS mode stay, too.
+ * Restores users from a backup, without their saved epochs. An existing user keeps its epochs, so
+ * it stays logged in and its revoked tokens do not return. Revoked ids and the TLS mode stay too.
  */
 function restoreUsers(
   access: ClusterAccess,
@@ -204,8 +203,8 @@ const CATEGORIES_OF: Readonly<Partial<Record<GrantKind, readonly Category[]>>> =
 })
 
 /**
- * Lets new grants take effect for a user from whom `ACL SETUSER` withholds their categories.
- * @throws CassioError CASSIO_REFUSED if earlier grants would take effect with them.
+ * Allows the Redis ACL categories that new grants need, if `ACL SETUSER` has withheld them.
+ * @throws CassioError CASSIO_REFUSED if that would also activate an earlier grant.
  */
 function withEffect(user: User, granted: readonly Grant[]): User {
   const needs = ({ kind }: Grant, category: Category) => CATEGORIES_OF[kind]?.includes(category)

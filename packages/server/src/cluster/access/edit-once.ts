@@ -2,17 +2,17 @@ import { type AccessEdit, type ClusterAccess, type EditId, NO_USERS } from '@cas
 import { type EditContext, type EditResult, editAccess, type HashedPassword } from './edit-access'
 
 /**
- * The rule that an edit takes effect once.
+ * Makes each edit of users or keyspaces take effect at most once.
  *
- * Clients and nodes send an edit again when its answer is late, and the first attempt may still be
- * on its way. It can then reach the leader after the caller's next edit: a grant would return after
- * its revocation was confirmed. So the map keeps the ids of the latest edits. An answer is given
- * only for a map that has the edit's id, and every later attempt finds the id there.
+ * Clients and nodes resend an edit when its answer is late, while the first attempt may still be on
+ * its way. That attempt can reach the leader after the caller's next edit: a grant would come back
+ * after its revocation was confirmed. So the cluster map keeps the ids of the latest edits. An edit
+ * is answered only once the map has its id, and every later attempt finds the id there.
  *
- * An edit without an answer has no id there. The leader proposes it only until its deadline.
+ * An unanswered edit may have no id in the map. The leader proposes it only until its deadline.
  *
  * An edit that changes nothing is recorded too, since its other attempt could change something
- * later. The exception is a map without `access`, which nodes of earlier releases can still read.
+ * later. The exception is a map without `access`: it stays so, for earlier releases to read.
  */
 
 /** A late attempt is recognised unless this many edits have overtaken it. The ids take 2.5 KiB. */
@@ -38,7 +38,7 @@ export function hasEdit(access: ClusterAccess | undefined, { editId }: EditId): 
   return access?.edits?.some((id) => id.equals(editId)) === true
 }
 
-/** Records an edit. Those of keyspaces are in the same list as those of users. */
+/** Records an edit's id. Edits of keyspaces and edits of users share one list. */
 export function withEdit(
   access: ClusterAccess | undefined,
   { editId }: EditId,

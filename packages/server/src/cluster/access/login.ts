@@ -25,11 +25,11 @@ import type { UserQuota } from './user-quotas'
 export interface LoginOwner {
   readonly audit: Pick<AuditLog, 'note' | 'prefixes' | 'coversKey'>
   keyspaceName?(id: number): string | undefined
-  /** Keeps the login's permissions current. @returns a function that ends this. */
+  /** Keeps the login's permissions current. @returns a function that stops the updates. */
   follow(login: Login, onChange: () => void): () => void
 }
 
-/** A login as one node names it to another, along with a request that it forwards. */
+/** Describes the caller of a request that one node forwards to another. */
 export interface ForwardedLogin {
   readonly user: string
   readonly method: LoginMethod
@@ -52,7 +52,7 @@ export class Login {
   readonly isUnchecked: boolean
   /** Why the login is over: its user was removed, or its token has expired or was revoked. */
   ended: CassioError | undefined
-  /** Set while the user has limits. Each protocol asks it before it begins a request. */
+  /** Set while the user has limits. Each protocol checks the quota before each request. */
   quota: UserQuota | undefined
 
   constructor(
@@ -91,22 +91,22 @@ export class Login {
   }
 
   /**
-   * Keeps the login of a connection or stream current. From now on `permissions` and `ended`
-   * follow the cluster map and the clock, and `onChange` is called when they may have changed.
-   * @returns a function that ends this. Call it when the connection closes.
+   * Keeps the login of a connection or stream current. From now on `permissions` and `ended` follow
+   * the cluster map and the clock, and `onChange` is called when they may have changed.
+   * @returns a function that stops the updates. Call it when the connection closes.
    */
   follow(onChange: () => void): () => void {
     return this.owner.follow(this, onChange)
   }
 
-  /** Applies a result of `UserDirectory.judge`. An ended login stays ended. */
+  /** Applies a result of `UserDirectory.judge`. A string ends the login for good. */
   update(verdict: Permissions | string): void {
     if (typeof verdict === 'string') this.ended ??= unauthorized(verdict)
     this.permissions = this.ended === undefined ? (verdict as Permissions) : Permissions.NONE
   }
 
   /**
-   * Checks a need that names no key.
+   * Checks a permission that does not depend on a key.
    * @param what The command, route or call, for the error and the audit log.
    * @throws CassioError CASSIO_FORBIDDEN; CASSIO_UNAUTHORIZED once the login has ended.
    */
@@ -129,8 +129,8 @@ export class Login {
   }
 
   /**
-   * Returns the keys with a prefix that the caller may read, for a scan or a watch.
-   * @throws as `check`, if there can be none.
+   * Returns the prefixes within `prefix` that the caller may read, for a scan or a watch.
+   * @throws as `check`, if there are none.
    */
   readableWithin(prefix: Buffer, what: string): PrefixSet {
     const readable = this.permissions.readableWithin(prefix)
@@ -149,7 +149,7 @@ export class Login {
     const isOfKey = name !== undefined && ['read', 'write', 'update'].includes(given)
     const needed = isOfKey ? neededForKey(given !== 'read', name) : 'prefix'
     const need = needed === 'prefix' ? given : needed
-    // An ability covers all keys of its kind, so the key's name would add nothing.
+    // A permission such as 'read-files' covers all keys of its kind, so no key is named.
     const isNamed = name !== undefined && (needed === 'prefix' || needed === 'root')
     const named = isNamed ? this.describe(name) : {}
     const { key, keyspace } = named
@@ -199,7 +199,7 @@ export class Login {
     }
   }
 
-  /** See `AccessControl.forwardedLogin`. */
+  /** Describes this login for another node, which passes it to `AccessControl.forwardedLogin`. */
   forwarded(): ForwardedLogin {
     const { user, tokenId, permissions } = this
     const { protocol, remote } = this.origin

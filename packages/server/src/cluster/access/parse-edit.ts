@@ -29,14 +29,13 @@ const RULES_MAX = 256
 const PREFIX_BYTES_MAX = 1_024
 const PASSWORD_BYTES_MAX = 1_024
 
-/** A password that has been replaced by its SHA-256. */
 export type DigestedPassword = { readonly sha256: Buffer }
 
 type Fields = Readonly<Record<string, unknown>>
 type Keyspaces = { readonly keyspaces?: readonly Keyspace[] | undefined }
 
 /**
- * Checks a caller's edit, and copies the fields that it may have. Pure.
+ * Validates a caller's edit, and copies only the fields that it may have. Pure.
  * @throws CassioError CASSIO_INVALID, CASSIO_NO_KEYSPACE.
  */
 export function parseEdit(given: unknown, map: Keyspaces = {}): AccessEdit<DigestedPassword> {
@@ -46,7 +45,7 @@ export function parseEdit(given: unknown, map: Keyspaces = {}): AccessEdit<Diges
     case 'change-user':
     case 'set-user': {
       const read = listOf(rules, RULES_MAX, 'rules').map((rule) => parseRule(rule, map))
-      // Each password costs a hash.
+      // Each password costs a hash, so their number is limited.
       listOf(
         read.filter((rule) => 'sha256' in rule),
         2 * PASSWORDS_MAX,

@@ -4,42 +4,42 @@ import { hostOf, type Origin, type Principal } from './authorization'
 import type { PasswordHasher } from './password-hasher'
 
 /**
- * The rule that guesses are no faster than hashes.
+ * Ensures that passwords cannot be guessed faster than the node computes hashes.
  *
- * A delay alone limits nothing. If a remembered password is accepted immediately, a caller that
- * has no answer after a millisecond knows that its guess is wrong, and tries the next one on
- * another connection. The same holds for joining a hash that another caller waits for. So these two
- * shortcuts are open to an attempt only in these cases:
+ * Delaying refusals is not enough. A login has two shortcuts: a remembered password is accepted
+ * without a hash, and a login may share a hash that is already pending. If a right password were
+ * always accepted immediately, an attacker without an answer after a millisecond would know that
+ * the guess is wrong, and try the next on another connection. So the shortcuts are allowed only if:
  *
- * 1. No other password is in progress for the name. A wrong one stays in progress until it is
- *    refused, so this gives away one guess a second.
- * 2. The host or the connection has sent the right password for the name, and no other since. This
- *    gives away one guess for each login that has waited for its turn.
+ * 1. No other password is being checked for the user name. A wrong password counts as being checked
+ *    until it is refused, so this allows one guess a second.
+ * 2. Or the host or connection has sent the right password for the name, and no other since. This
+ *    allows one guess for each login that has waited in the hasher's queue.
  *
- * Every other attempt waits for a turn of the hasher, and nothing is compared before that. A right
- * password that is remembered passes the turn on immediately; a wrong one holds it for a hash.
- * Nothing here depends on whether the user exists.
+ * Every other attempt waits in the hasher's queue before anything is compared. A remembered
+ * password then leaves the hasher immediately; a wrong one occupies it for a hash. Nothing here
+ * depends on whether the user exists.
  *
  * Rejected: to lock a name or a host after some failures, which lets a stranger lock a user out.
  * Here guesses delay a user by one hash for each guessing host, once. A guesser on the user's own
- * host can delay it further, but only by opening new connections faster than the node hashes: those
- * that have failed before wait in a line of their own, and a line serves newcomers early.
+ * host can add more delay, but only by opening connections faster than the node hashes: connections
+ * that have failed before have a separate queue, and each queue serves newcomers early.
  */
 
 /** A wrong password, secret or token is refused after this time, whether or not the user exists. */
 const REFUSAL_MS = 1_000
-/** How many hosts and connections each of the two lists has. The oldest entry is dropped. */
+/** The capacity of `proven` and of `refused`. Beyond it the oldest entry is dropped. */
 const CALLERS_MAX = 8_192
 
 export interface PasswordAttempt {
   readonly name: string
   readonly origin: Origin
-  /** The SHA-256 of each reading of the password. Empty for a password that is always wrong. */
+  /** The SHA-256 of each possible decoding of the password. Empty if it cannot be right. */
   readonly digests: readonly Buffer[]
   readonly salt: Buffer
   /** Returns the caller if the password is known to be right without a hash. */
   recall(): Principal | undefined
-  /** Returns the caller if this hash of a digest is that of a password of the user. */
+  /** Returns the caller if `hash`, computed from `digest`, matches a password of the user. */
   accept(digest: Buffer, hash: Buffer): Principal | undefined
   /**
    * Records the failure.
@@ -52,15 +52,15 @@ export interface PasswordAttempt {
 /** The attempts in progress that have the same name and password. */
 interface SameAttempts {
   count: number
-  /** Set when the first of them has had its turn. */
+  /** Set when the first of these attempts begins to hash. The others share the result. */
   hashes?: Promise<readonly Buffer[]>
 }
 
 /** Decides when a password may be compared. The secret counts as the root user's password. */
 export class PasswordGuard {
-  /** By name, then by password. */
+  /** By user name, then by password. */
   private readonly inProgress = new Map<string, Map<string, SameAttempts>>()
-  /** The hosts and connections of case 2, each with the name. */
+  /** The hosts and connections that have sent the right password, per user name (case 2). */
   private readonly proven = new BoundedMap<true>({ entriesMax: CALLERS_MAX })
   /** The connections that were refused. */
   private readonly refused = new BoundedMap<true>({ entriesMax: CALLERS_MAX })

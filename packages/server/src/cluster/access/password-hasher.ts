@@ -10,15 +10,15 @@ import {
 
 /** Hashes share the thread pool with disk I/O, which must keep some of the threads. */
 const RUNNING_MAX = 2
-/** The most hashes that wait for one host. Beyond it the oldest is refused. */
+/** The most hashes that may wait per host. Beyond this the oldest is refused. */
 const WAITING_MAX = 256
 const HOSTS_MAX = 1_024
-/** Enough for all passwords of all users. Beyond it the oldest entry is dropped. */
+/** Enough for all passwords of all users. Beyond this the oldest entry is dropped. */
 const KNOWN_MAX = 8_192
 
 /**
- * The callers of one host that wait. The newest and the oldest are served in turn: so a backlog of
- * guesses does not hold up a user who comes later, and every wait ends.
+ * The queue of one host. It serves the newest and the oldest waiter alternately, so a backlog of
+ * guesses does not hold up a user who comes later, and yet every wait ends.
  */
 interface Line {
   readonly waiters: { resolve(): void; reject(error: CassioError): void }[]

@@ -8,7 +8,7 @@ import { CassioError, invariant, type User, type UserLimits } from '@cassiopeia/
 
 export type LimitName = keyof UserLimits
 
-/** Refusals come by the thousand, so the audit log gets one for each limit in this time. */
+/** Refusals come by the thousand, so the audit log records one per limit in this time. */
 const RECORD_EVERY_MS = 1_000
 
 const WORDS = Object.freeze({
@@ -16,7 +16,6 @@ const WORDS = Object.freeze({
   requestsPerSecond: { unit: 'request', per: ' a second', flag: '--requests-per-second' },
 })
 
-/** The parts of a `Login` that are needed here. */
 export interface LimitedCaller {
   readonly user: string
   note(event: 'refusal', what: string, details: object, outcome: string): void
@@ -46,8 +45,8 @@ export class UserQuota {
 
   /**
    * Counts a request.
-   * @param mayRefuse False for a request that must be served. It uses up the rate all the same.
-   * @returns the error if it is refused.
+   * @param mayRefuse False for a request that must be served. It still counts against the rate.
+   * @returns the error if the request is refused.
    */
   admitRequest(caller: LimitedCaller, mayRefuse = true): CassioError | undefined {
     const rate = this.current.requestsPerSecond
@@ -84,10 +83,9 @@ export interface QuotaUsage extends Pick<UserQuota, 'limits' | 'refusals'> {
   readonly connections: number
 }
 
-/** The quotas of all users on this node. */
 export class UserQuotas {
   private quotas: ReadonlyMap<string, UserQuota> = new Map()
-  /** Counted for all users, so that a new limit knows the connections that are open. */
+  /** Counted for all users, so that a new limit includes connections that are already open. */
   private readonly connections = new Map<string, number>()
 
   constructor(private readonly clock: Clock) {}
@@ -130,7 +128,7 @@ export class UserQuotas {
   }
 }
 
-/** Counts one connection for the user that it has last logged in as. */
+/** Counts one connection against the limit of the user that it has last logged in as. */
 export class ConnectionSlot {
   private user: string | undefined
   private closed = false

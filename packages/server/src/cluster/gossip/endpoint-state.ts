@@ -12,14 +12,13 @@ export interface EndpointState {
   readonly readOnly?: boolean
 }
 
-/** The name and age of an endpoint state, without its contents. */
+/** Identifies a version of an endpoint state, without its contents. */
 export type Digest = readonly [id: string, generation: number, version: number]
 
 export function digestOf(state: EndpointState): Digest {
   return [state.id, state.generation, state.version]
 }
 
-/** Whether (generation, version) of `a` comes after that of `b`. */
 export function isNewer(
   a: { generation: number; version: number },
   b: { generation: number; version: number },

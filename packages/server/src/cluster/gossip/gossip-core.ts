@@ -51,7 +51,6 @@ const BEATS_TO_FULL = 5
 interface Endpoint {
   state: EndpointState
   detector: PhiAccrual
-  /** When the state arrived. */
   arrivedMs: number
 }
 
@@ -110,7 +109,7 @@ export class GossipCore {
     return { type: 'ack2', states: this.statesOf(gossip.wanted) }
   }
 
-  /** Takes a node's state, if it is newer. It counts as a heartbeat only after the node's start. */
+  /** Stores a state if it is newer. It counts as a heartbeat only for a new or restarted node. */
   learn(state: EndpointState, nowMs: number): 'started' | 'newer' | 'ignored' {
     const { id } = state
     if (id === this.own.id || this.removed.has(id)) return 'ignored'
@@ -125,7 +124,7 @@ export class GossipCore {
     return hasStarted ? 'started' : 'newer'
   }
 
-  /** The failure detector of another node; undefined if that is neither known nor expected. */
+  /** The failure detector for another node; undefined if the node is unknown and not expected. */
   detectorOf(nodeId: string): PhiAccrual | undefined {
     return this.endpoints.get(nodeId)?.detector ?? this.awaited.get(nodeId)
   }
@@ -143,7 +142,7 @@ export class GossipCore {
     this.awaited.delete(nodeId)
   }
 
-  /** phi of a node; 0 for this node, and for one that is neither known nor expected. */
+  /** The node's suspicion level; 0 for this node, and for one neither known nor expected. */
   phi(nodeId: string, nowMs: number): number {
     return this.detectorOf(nodeId)?.phi(nowMs) ?? 0
   }

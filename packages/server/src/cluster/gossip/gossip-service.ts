@@ -32,11 +32,11 @@ import { UnchangedShares } from './unchanged-shares'
 
 /** With at most this many peers, every heartbeat goes to all of them. */
 const REPORTED_PEERS_MAX = 8
-/** With more peers, every heartbeat goes to this many of them. */
+/** With more than `REPORTED_PEERS_MAX` peers, every heartbeat goes to this many of them. */
 const FANOUT = 3
-/** Every fifth heartbeat with seat counters also has the sender's state. */
+/** Every fifth heartbeat with `SeatCounters` also carries the sender's `EndpointState`. */
 const BEATS_TO_STATE = 5
-/** The most states of members that are down which a node passes on. */
+/** A node passes on the states of at most this many members that are down. */
 const RELAYED_STATES_MAX = 8
 /**
  * After a stall of this many intervals the next heartbeat goes to all peers, which may be about to
@@ -44,7 +44,7 @@ const RELAYED_STATES_MAX = 8
  */
 const STALL_INTERVALS = 5
 
-/** Gaps between heartbeats above this many intervals are outages, and do not count. */
+/** The failure detector ignores heartbeat gaps of more than this many intervals, as outages. */
 const GAP_MAX_INTERVALS = 2
 const PHI_WINDOW = 100
 
@@ -62,10 +62,7 @@ export function gossipCoreFor(
   })
 }
 
-/**
- * The node computes its load only this often, because that takes longer than the rest of a
- * heartbeat.
- */
+/** The load is computed only this often, because it costs more than the rest of a heartbeat. */
 const LOAD_EVERY_MS = 1_000
 
 /** A connection that a peer has dialled, on which its gossip arrives. */
@@ -75,7 +72,7 @@ export interface GossipSender {
   readonly generation: number
   /** When this node accepted the peer, by its monotonic clock. No message is older. */
   readonly sinceMs: number
-  /** It has sent other messages since its last gossip. */
+  /** Whether the peer has sent other messages than gossip since its last gossip. */
   hasAsked?: boolean
 }
 
@@ -108,10 +105,11 @@ export interface GossipServiceParts {
  * Sends heartbeats, and writes the failure detector's verdicts to the cluster view. Its parts:
  *
  * - `GossipCore` has the state and the failure detector of each node, and the exchange of digests
- *   that is used below `FeatureLevel.seatGossip`;
- * - `SeatCounters` replaces that exchange by one message with a counter for each seat;
- * - `RestingLinks` closes the links that are not needed;
- * - `PeerReadiness` decides when a node that has started is ready.
+ *   that is used until the cluster reaches `FeatureLevel.seatGossip`;
+ * - `SeatCounters` replaces that exchange by one message with a counter for each member, indexed by
+ *   its seat (its number in the cluster map);
+ * - `RestingLinks` closes idle links;
+ * - `PeerReadiness` decides when a node that has just started is ready.
  *
  * A silent peer is declared dead in three steps:
  *
@@ -120,7 +118,7 @@ export interface GossipServiceParts {
  * 3. `updateVerdicts` writes that to `ClusterView.suspected` with each heartbeat.
  *
  * The rest of the node asks `ClusterView.isLive`, which is also false for a peer that is not
- * connected or is stopping. The verdict ends with new heartbeats, and never removes a member.
+ * connected or is stopping. Suspicion ends with new heartbeats, and never removes a member.
  */
 export class GossipService {
   private timer: Timer | undefined
@@ -134,7 +132,7 @@ export class GossipService {
   private readonly counters = new SeatCounters()
   private readonly links: RestingLinks
   private readonly targets: Rotation<PeerLink>
-  /** Heartbeats with a state take turns of their own, so that each peer gets one regularly. */
+  /** Heartbeats with a state have their own rotation, so that each peer gets one regularly. */
   private readonly stateTargets: Rotation<PeerLink>
   private usesSeats = false
   /** The number of heartbeats with seat counters, and when the last one was sent. */
@@ -180,25 +178,26 @@ export class GossipService {
     this.peerReadiness.begin(this.parts.ports.time.nowMs)
   }
 
-  /** Members whose links rest send no clocks, and their last reports would count for ever. */
+  /** Names the peers whose clocks count. A resting link sends no clock, so it is left out. */
   private setClockPeers(view: ClusterView): void {
     const isHeard = (seat: number) => seat !== view.ownIndex && !view.peers[seat]?.isResting
     const addresses = view.everyone.filter(isHeard).map((seat) => view.addressOf(seat))
     const { partners } = this.links
-    // A datacenter that is cut off must be able to confirm its own clocks. A single node cannot.
+    // Only this datacenter's reports are expected, so that it can confirm its clocks when it is cut
+    // off. A node that is alone in its datacenter still needs one report.
     const regular = view.everyone.filter((seat) => partners?.has(seat) ?? isHeard(seat))
     const near = regular.filter((seat) => !view.isRemote(seat)).length
     this.parts.clocks.setPeers(new Set(addresses), Math.min(regular.length, Math.max(1, near)))
   }
 
-  /** Whether heartbeats bring every member's load each second. */
+  /** Whether heartbeats deliver every member's load once a second. */
   get spreadsLoads(): boolean {
     return !this.usesSeats || this.parts.membership.peers.length <= this.reportedPeersMax
   }
 
   /**
-   * This node's state, and those of members that are down. These cannot be asked, but operators need
-   * their loads, and `refuseOldCopy` their marks.
+   * Returns this node's state, and the states of members that are down. Those members cannot be
+   * asked, but operators need their loads, and `refuseOldCopy` needs their `diskMark`.
    */
   states(): EndpointState[] {
     const { core, membership } = this.parts
@@ -239,8 +238,8 @@ export class GossipService {
 
   private onSeatHeartbeat(nodeId: string, heartbeat: Required<SeatHeartbeat>): void {
     const { core, membership, ports } = this.parts
-    // The sender's map has the level, so all members read such heartbeats. This node must send them
-    // too, even if it cannot store that map, because the others pass on nothing else.
+    // The sender's map is at `seatGossip`, so all members can read seat heartbeats. This node must
+    // send them too, even if it cannot store that map, because the others relay no other kind.
     this.usesSeats ||= (membership.view?.seatOf(nodeId) ?? -1) >= 0
     takeSeatHeartbeat({ core, counters: this.counters }, nodeId, heartbeat, ports.time.nowMs)
     this.links.onUnused(heartbeat.unused)
@@ -256,7 +255,7 @@ export class GossipService {
     if (typeof sentMs !== 'number' || !Number.isFinite(sentMs)) return undefined
     const { address, nodeId, generation, sinceMs } = sender
     const peer = this.parts.membership.peerAt(address)
-    // Each start of the node has a monotonic clock of its own.
+    // A monotonic time can be converted only while the link to that same process is open.
     if (peer?.open !== true || peer.nodeId !== nodeId || peer.generation !== generation) {
       return { earliestMs: sinceMs, latestMs: Number.POSITIVE_INFINITY }
     }
@@ -266,7 +265,7 @@ export class GossipService {
 
   /**
    * Sends a heartbeat over a new connection, so that the peer knows immediately that this node is
-   * live, and which members it uses.
+   * live, and which members this node considers live.
    */
   greet(peer: PeerLink): void {
     const rumours = this.usesSeats
@@ -275,19 +274,13 @@ export class GossipService {
     peer.link!.send(MessageType.GOSSIP, this.packed(rumours))
   }
 
-  /**
-   * Announces to all peers that this node is about to stop, so that they send their requests to
-   * others.
-   */
+  /** Announces to all peers that this node will stop, so that they send requests elsewhere. */
   leave(): void {
     this.isLeaving = true
     for (const peer of this.parts.membership.peers) if (peer.open) this.greet(peer)
   }
 
-  /**
-   * Clears the suspicion of a node that has restarted: its silence before the restart no longer
-   * counts.
-   */
+  /** Clears the suspicion of a node that has restarted: its earlier silence no longer counts. */
   private clearSuspicion(nodeId: string): void {
     const { view } = this.parts.membership
     const seat = view?.seatOf(nodeId) ?? -1
@@ -335,7 +328,7 @@ export class GossipService {
     return view?.everyone.filter((seat) => !view.isLive(seat)) ?? []
   }
 
-  /** A heartbeat below `FeatureLevel.seatGossip`. */
+  /** Makes a heartbeat in the format from before `FeatureLevel.seatGossip`. */
   private digestBeat(toAll: boolean): object {
     return { ...this.parts.core.beat(this.recentLoad(), toAll), uses: this.usedSeats() }
   }
@@ -345,7 +338,7 @@ export class GossipService {
     return view?.everyone.filter((seat) => view.isLive(seat)) ?? []
   }
 
-  /** Adds the fields that the heartbeats of all levels have, unless they have their defaults. */
+  /** Adds the fields that both formats of heartbeats share, and encodes the message. */
   private packed(rumours: object): Buffer {
     const { clocks, membership, serial } = this.parts
     const { stampTimeMs, ...both } = clocks.timedReading

@@ -15,13 +15,13 @@ export interface MemberLoadsParts {
   readonly calls: Pick<PeerCalls, 'call'>
   readonly time: LoopTime
   readonly view: () => ClusterView | undefined
-  /** Whether heartbeats bring every member's load each second. */
+  /** Whether heartbeats deliver every member's load once a second. */
   readonly areGossiped: () => boolean
 }
 
 /**
- * The loads and problems of the members. In a large cluster heartbeats bring them seldom, and only
- * from partners, so they are fetched when they are needed.
+ * The loads and problems that members report. In a large cluster, heartbeats carry them seldom and
+ * only between connected nodes, so this class fetches them on demand.
  */
 export class MemberLoads {
   private asking: Promise<void> | undefined
@@ -36,15 +36,12 @@ export class MemberLoads {
     return this.parts.core.stateOf(nodeId)?.generation
   }
 
-  /** When that report arrived, by the monotonic clock; -Infinity if none has. */
+  /** When the member's last report arrived, by the monotonic clock; -Infinity if none has. */
   arrivedMs(nodeId: string): number {
     return this.parts.core.arrivedMs(nodeId)
   }
 
-  /**
-   * Asks the live members whose loads are not current, and resolves when they have answered. Never
-   * rejects.
-   */
+  /** Fetches the loads of live members that are not current. Never rejects. */
   refresh(): Promise<void> {
     const seats = this.asking === undefined ? this.olderThan(CURRENT_MS) : []
     if (seats.length === 0) return this.asking ?? Promise.resolve()

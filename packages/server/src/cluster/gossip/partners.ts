@@ -4,13 +4,13 @@ import type { ClusterView } from '../topology/cluster-view'
 const RING_BASE = 2
 
 /**
- * The seats of the members to which a node keeps its links open. Two nodes with the same map are
- * each other's partners, or neither is. Partners are:
+ * Returns a node's partners: the members to which it keeps its links open, by seat (their number in
+ * the cluster map). The relation is symmetric for two nodes with the same map. Partners are:
  *
- * - the members that share a partition with it. With 4,096 partitions and three replicas these are
- *   at most about 100, and fewer in larger clusters;
- * - the members at the distances 1, 2, 4 and so on, both ways round the ring of seats. So heartbeats
- *   reach all nodes in few hops, also those without data, or with one replica of each key.
+ * - the members that share a partition with the node. With 4,096 partitions and three replicas
+ *   these are at most about 100, and fewer in larger clusters;
+ * - the members at the distances 1, 2, 4 and so on, both ways round the ring of seats. So
+ *   heartbeats reach all nodes in few hops, even nodes that share no partition with any other.
  *
  * Pure.
  */

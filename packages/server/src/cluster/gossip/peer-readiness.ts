@@ -9,37 +9,32 @@ const PATIENCE_MS = 60_000
 type UsesSeat = (seat: number) => boolean
 
 /**
- * Whether the other members send requests to this node. Every heartbeat says which members its
- * sender uses. Pure.
+ * Decides when a node that has just started is ready. A node "uses" a member if it considers the
+ * member live and sends it requests; every heartbeat lists the members that its sender uses. Pure.
  *
- * A node that has started reaches the others before all of them reach it. If an operator stops
- * another node at that moment, the third one has too few replicas. So a started node becomes ready
- * only when it uses every live member, and every live member uses it. This is checked only once
- * after the start. Later, a broken link between two nodes would otherwise make both unready,
- * although both can serve requests through the third.
+ * A starting node reaches the others before all of them reach it. If an operator stops a second
+ * node at that moment, a third node has too few replicas. So a started node becomes ready only when
+ * it uses every live member, and every live member uses it. Once met, this is never checked again:
+ * a broken link between two nodes would otherwise make both unready, although both can serve
+ * requests through the third.
  */
 export class PeerReadiness {
-  /** By node id: whether the node uses a seat; undefined if its release does not say. */
+  /** By node id: which members that node uses; undefined if its release does not report that. */
   private readonly reported = new Map<string, UsesSeat | undefined>()
   private wasComplete = false
   private untilMs = Number.POSITIVE_INFINITY
 
-  /**
-   * Starts the waiting time, because there is a cluster map. @param nowMs By the monotonic clock.
-   */
+  /** Starts the wait, once there is a cluster map. @param nowMs By the monotonic clock. */
   begin(nowMs: number): void {
     this.untilMs = Math.min(this.untilMs, nowMs + PATIENCE_MS)
   }
 
-  /** Handles a node's heartbeat. @param uses Its seats; undefined from earlier releases. */
+  /** Handles a heartbeat. @param uses The seats that its sender uses, if it reports them. */
   onReport(nodeId: string, uses: readonly unknown[] | UsesSeat | undefined): void {
     this.reported.set(nodeId, typeof uses === 'object' ? (seat) => uses.includes(seat) : uses)
   }
 
-  /**
-   * Why this node is not ready yet; undefined once all nodes use each other, or the waiting time is
-   * over.
-   */
+  /** Why this node is not ready; undefined once all nodes use each other, or the wait is over. */
   reason(view: ClusterView | undefined, nowMs: number): string | undefined {
     if (view === undefined || this.wasComplete || nowMs >= this.untilMs) return undefined
     const missing = this.countMissing(view)

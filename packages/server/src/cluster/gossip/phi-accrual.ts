@@ -1,4 +1,4 @@
-/** A relayed heartbeat that is late by more intervals was sent late, not delayed on its way. */
+/** A relayed heartbeat more than this many intervals late was sent late, not delayed in transit. */
 const DELAY_MAX_INTERVALS = 5
 /** A peer's heartbeats may slow down by this factor from one to the next. */
 const SLOWING = 1.05
@@ -53,9 +53,9 @@ export class PhiAccrual {
   }
 
   /**
-   * Notes a heartbeat that other nodes have passed on, which takes a random time of up to some
-   * intervals. It counts from when it was due, if that was earlier. Otherwise each node would notice
-   * a dead peer at another time, and the later the larger the cluster is.
+   * Notes a heartbeat that other nodes have relayed, which adds a random delay of up to a few
+   * intervals. It is dated back to when it was due. Otherwise each node would notice a dead peer at
+   * a different time, and later in a larger cluster.
    *
    * @see Chen et al., "On the Quality of Service of Failure Detectors", IEEE Transactions on
    * Computers 51(5), 2002, which also estimates arrivals from the numbers of heartbeats.
@@ -78,7 +78,6 @@ export class PhiAccrual {
     return Math.max(this.gapMinMs, usual)
   }
 
-  /** Whether any heartbeat has arrived. */
   get hasHeartbeat(): boolean {
     return !Number.isNaN(this.lastMs)
   }

@@ -3,7 +3,7 @@ import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
 import type { ClusterView } from '../topology/cluster-view'
 import { partnersOf } from './partners'
 
-/** A link rests after this time without use. A handshake this rarely costs nothing. */
+/** A link rests after being idle this long. One handshake in this time costs next to nothing. */
 const IDLE_MS = 600_000
 /** With at most this many peers, all links stay open, and ping at the usual pace. */
 const MESH_PEERS_MAX = 8
@@ -14,15 +14,16 @@ const MESH_PEERS_MAX = 8
 const CHECKS_MAX = 4
 
 /**
- * Decides which links rest, from `FeatureLevel.seatGossip` on. A link rests if it has been idle for
- * long, and goes to a live member that is no partner (`partnersOf`).
+ * Decides which links rest: they close their connection until it is needed again. From
+ * `FeatureLevel.seatGossip` on, a link rests if it has long been idle, and goes to a live member
+ * that is not one of this node's partners (see `partnersOf`).
  *
- * - A node that starts dials all members, and they dial back. So only a link that has been open
- *   rests, and what WELCOME has said stays true: a restart opens it again.
- * - A member that is in doubt is dialled until it answers, like a partner. `FoundingGuard` relies on
- *   these calls.
- * - The two links between two nodes rest together, because each counts the use of the other. So a
- *   node gets heartbeats from the members that it uses, with their clocks and their leaving.
+ * - A node that starts dials all members, and they dial back. So a link rests only after it has
+ *   been open, and what the peer said in the handshake stays true: a restart reopens the link.
+ * - A member that does not count as live is dialled until it answers, like a partner.
+ *   `FoundingGuard` relies on this.
+ * - The two links between two nodes rest together, because use of either counts for both. So a node
+ *   gets heartbeats from the members that it talks to, with their clocks and shutdown notices.
  */
 export class RestingLinks {
   /** Undefined while no link may rest. */
@@ -71,8 +72,8 @@ export class RestingLinks {
   }
 
   /**
-   * Checks the members that a peer does not use. A process that ends closes its connections, which
-   * its partners notice seconds before its heartbeats are missed.
+   * Wakes the links to members that a peer reports as down. A process that ends closes its
+   * connections, which its partners notice seconds before its heartbeats are missed.
    */
   onUnused(seats: readonly number[]): void {
     const resting = seats.map((seat) => this.view?.peers[seat]).filter((peer) => peer?.isResting)

@@ -1,31 +1,31 @@
-/** The counter of a seat of which nothing is known. A node's own counter skips it. */
+/** The counter value for a member of which nothing is known. A node's own counter skips it. */
 const UNKNOWN = 0
 const COUNTER_MAX = 0xffff
 const COUNTER_BYTES = 2
 
-/** Whether a counter is less than half of the circle ahead of another one (RFC 1982). */
+/** Compares counters that wrap around, by serial number arithmetic (RFC 1982). */
 function isAhead(counter: number, other: number): boolean {
   if (counter === UNKNOWN || counter === other) return false
   return other === UNKNOWN || ((counter - other) & COUNTER_MAX) <= COUNTER_MAX >> 1
 }
 
 /**
- * A heartbeat counter of 16 bits for each seat. A node raises its own with each heartbeat, and sends
- * all of them to a few peers, which keep the later one of each pair. A counter that rises shows that
- * its node runs, by whatever path it came.
+ * A 16-bit heartbeat counter for each member, indexed by seat (its number in the cluster map). A
+ * node raises its own counter with each heartbeat, and sends all counters to a few peers, which
+ * keep the later value of each. A rising counter shows that its node runs, by whatever path it
+ * came.
  *
- * - **Maps of different epochs.** Seats are only appended and never reused, so the counters that two
- *   nodes have in common belong to the same members. Further ones are ignored.
- * - **Restarts and wraps.** Counters are not stored, and wrap after 3.6 hours. So others may hold a
- *   value that seems to be ahead of the true one: after the node's restart, or when a partition has
- *   lasted for half of the circle. Such a value spreads like any other, until it reaches its node,
- *   which continues from there. That takes far less time than a suspicion.
+ * - **Maps of different epochs.** Seats are only appended and never reused, so the counters that
+ *   two nodes have in common belong to the same members. Further counters are ignored.
+ * - **Restarts and wraps.** Counters are not stored, and wrap after 3.6 hours. So after a restart,
+ *   or a network partition of half that time, others may hold a value that seems ahead of the true
+ *   one. Such a value spreads like any other until it reaches its node, which continues from there.
+ *   That takes far less time than it takes to suspect the node.
  *
- * Rejected: a generation beside each counter, which doubles the message. Also rejected: ages instead
- * of counters, because each hop would make them seem younger by its delay.
+ * Rejected: a generation beside each counter, which doubles the message. Also rejected: ages
+ * instead of counters, because each hop would make them seem younger by its delay.
  *
- * @see van Renesse et al., "A Gossip-Style Failure Detection Service", Middleware 1998.
- * Pure.
+ * @see van Renesse et al., "A Gossip-Style Failure Detection Service", Middleware 1998. Pure.
  */
 export class SeatCounters {
   /** By seat, big-endian, as they are sent. */
@@ -33,10 +33,10 @@ export class SeatCounters {
   private seats: readonly string[] = []
   private ownSeat = -1
 
-  /** @param seats The ids of the cluster map, by seat. */
+  /** @param seats The node ids of the cluster map, by seat. */
   setSeats(seats: readonly string[], ownSeat: number): void {
     const counters = Buffer.alloc(seats.length * COUNTER_BYTES)
-    // A map from `--recover` may give a seat to another node than a lost map did.
+    // After `--recover`, a seat may belong to a different node than before. It starts afresh.
     seats.forEach((id, seat) => {
       if (this.seats[seat] === id) counters.writeUInt16BE(this.at(seat), seat * COUNTER_BYTES)
     })
@@ -56,7 +56,7 @@ export class SeatCounters {
   }
 
   /**
-   * Takes the counters of a peer.
+   * Merges the counters that a peer has sent.
    * @param onRise Called with the id of each other node whose counter has risen, and by how much.
    */
   merge(theirs: Uint8Array, onRise: (nodeId: string, beats: number) => void): void {
@@ -87,7 +87,7 @@ export class SeatCounters {
   }
 }
 
-/** How many seats the map of a message's sender has. */
+/** Returns the number of seats in encoded counters. */
 export function seatsIn(counters: Uint8Array): number {
   return Math.floor(counters.length / COUNTER_BYTES)
 }

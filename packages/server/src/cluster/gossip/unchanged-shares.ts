@@ -1,20 +1,20 @@
 import type { KeyspaceBytes } from '@cassiopeia/protocol'
 import type { EndpointState } from './endpoint-state'
 
-/** Stands for the shares in the sender's previous state. */
+/** Sent instead of the keyspace sizes if they are the same as in the previous state. */
 const UNCHANGED: KeyspaceBytes = '='
-/** The shares are left out of at most this many states in a row, in case a heartbeat was dropped. */
+/** The sizes are left out of at most this many states in a row, in case a heartbeat was lost. */
 const OMISSIONS_MAX = 11
 
 /**
- * Leaves a node's shares of keyspaces out of its heartbeats while they do not change. With many
- * quotas they are most of a heartbeat. Only for states that go to all peers. Pure.
+ * Leaves a node's shares (the bytes that it holds of each keyspace) out of its heartbeats while
+ * they do not change. With many quotas they are most of a heartbeat. Only for states that go to all
+ * peers. Pure.
  */
 export class UnchangedShares {
   private sent: KeyspaceBytes | undefined
   private omissions = 0
 
-  /** Returns the state to send. */
   omitFrom(state: EndpointState): EndpointState {
     const { keyspaces } = state.load
     const isKnown = keyspaces !== undefined && keyspaces === this.sent

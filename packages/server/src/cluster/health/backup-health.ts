@@ -40,7 +40,7 @@ export function findBackupProblems(state: ClusterBackups | undefined, wallMs: nu
   ]
 }
 
-/** A time in the future says nothing about the age of the backups, and must not end the alarm. */
+/** A backup dated in the future counts as late, so that a wrong clock cannot end the alarm. */
 function isLate(record: RepositoryRecord, wallMs: number): boolean {
   return isInFuture(record.takenAtMs ?? record.scheduledAtMs, wallMs) || lateMs(record, wallMs) > 0
 }
@@ -71,7 +71,7 @@ function restoreOf({ fullRestore }: ClusterBackups, wallMs: number): RestoreStat
   return { from, point, done, sinceMs, silentMs }
 }
 
-/** One problem names all late repositories, since a kind occurs once for each node. */
+/** Reports all late repositories as one problem, since problems are keyed by kind and node. */
 function lateBackups(late: readonly RepositoryRecord[], wallMs: number): Finding {
   const sentences = late.map(({ to, takenAtMs, everyMs }) => {
     if (isInFuture(takenAtMs, wallMs)) {
@@ -84,7 +84,7 @@ function lateBackups(late: readonly RepositoryRecord[], wallMs: number): Finding
         : `the last backup to ${to} is ${formatDuration(msSince(takenAtMs, wallMs))} old`
     return `${last}, and one is due every ${formatDuration(everyMs!)}`
   })
-  // The duration outlasts restarts, unless no time in the record can be trusted.
+  // The duration comes from the record, if that has a usable time, so it survives restarts.
   const sinceMs = Math.round(Math.max(...late.map((record) => lateMs(record, wallMs))))
   return {
     kind: 'backup-late',
@@ -125,7 +125,7 @@ function unfinished({ from, done, sinceMs, silentMs }: RestoreStatus): Finding {
   }
 }
 
-/** Another node's clock has taken the time, and may be ahead. */
+/** Never negative: `atMs` comes from another node's clock, which may be ahead. */
 function msSince(atMs: number, wallMs: number): number {
   return Math.max(0, Math.round(wallMs - atMs))
 }

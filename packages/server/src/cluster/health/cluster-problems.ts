@@ -3,7 +3,6 @@ import type { Finding } from './own-problems'
 import type { PartitionStates } from './partition-states'
 import type { SilentDatacenters } from './silent-datacenters'
 
-/** A member as another node sees it. */
 export interface SeenMember {
   readonly address: string
   readonly isAlive: boolean
@@ -17,7 +16,6 @@ export interface ClusterState {
   readonly partitions: PartitionStates
   /** Describes the keys in the unavailable partitions. */
   readonly unavailableKeys: string
-  /** The epoch of the cluster map. */
   readonly epoch: number
   /** The data that was lost with the voters that `--recover` has removed; undefined if none was. */
   readonly loss?: { readonly message: string; readonly advice: string } | undefined
@@ -83,7 +81,7 @@ function adviceOn({ names, command }: SilentDatacenters): string {
 }
 
 function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacenters): Finding {
-  // The only node of a datacenter that the others can do without is replaced like any other.
+  // A datacenter of one node that no quorum needs gets the usual advice for a single node.
   const isWithAll =
     silence?.addresses.includes(address) === true &&
     (silence.blocksQuorum || silence.addresses.length > 1)
@@ -100,10 +98,7 @@ function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacent
   }
 }
 
-/**
- * The cluster works while its nodes run different releases. So only this message shows that an
- * upgrade was not finished.
- */
+/** Mixed releases work together, so only this problem reveals an unfinished upgrade. */
 function differentVersions(members: readonly SeenMember[]): Finding[] {
   const nodes = new Map<string, string[]>()
   for (const { address, version } of members) {

@@ -3,9 +3,9 @@ import { factorIn, sharingIn, sitesOf } from '../members/plan/replications'
 import type { Finding } from './own-problems'
 
 /**
- * Finds the keyspaces that have lost replicas with a datacenter, and lack them in a datacenter that
- * holds data now: one of another name, or the lost one with too few nodes. While the cluster has no
- * such datacenter, an operator can do nothing about the loss, so it is no problem. Pure.
+ * Finds keyspaces that lost replicas with a datacenter, and could get them back: in another
+ * datacenter that now holds data, or in the same one once it has enough nodes. While there is no
+ * such datacenter, an operator can do nothing about the loss, so it is not reported. Pure.
  */
 export function findKeyspaceProblems(map: ClusterMap): readonly Finding[] {
   const cases = (map.keyspaces ?? []).flatMap((keyspace) => describeLack(map, keyspace) ?? [])

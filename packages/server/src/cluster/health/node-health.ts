@@ -20,7 +20,7 @@ import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
 import { silentDatacenters } from './silent-datacenters'
 
-/** The limits for the refused joins that are reported, whose texts come from callers. */
+/** Limits on the refused joins that are remembered, because their texts come from callers. */
 const JOINS_MAX = 256
 const JOIN_CHARACTERS_MAX = 8 * 1024
 
@@ -33,7 +33,7 @@ export interface HealthParts {
   readonly partitions: PartitionWatch
   readonly logger: Logger
   readonly move: () => MoveProgress | null
-  /** This node's problems with a bucket for files. */
+  /** This node's problems with the S3 bucket that stores files. */
   readonly bucket: () => { findings(nowMs: number): readonly Finding[] }
   readonly leftovers: () => readonly Finding[]
   readonly tls?: Pick<NodeTls, 'chain' | 'authorities' | 'failure' | 'hasFiles'> | undefined
@@ -159,10 +159,7 @@ export class NodeHealth {
   }
 }
 
-/**
- * Shorter problems are not logged. Otherwise a node that restarts would fill the logs of all
- * others.
- */
+/** Shorter problems are not logged, or each restart would fill the logs of all other nodes. */
 const LOGGED_AFTER_MS = 10_000
 
 interface Known {

@@ -4,7 +4,7 @@ import type { StoreStats } from '@cassiopeia/storage'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { NodeTls } from '../../base/transport/node-tls'
 
-/** A problem. Unless it has a duration, that counts from the moment at which it is noticed. */
+/** A `Problem` whose duration is optional. By default it counts from when it was first noticed. */
 export type Finding = Omit<Problem, 'sinceMs'> & Partial<Pick<Problem, 'sinceMs'>>
 
 export interface OwnState {
@@ -95,7 +95,7 @@ export function findTlsProblems(
   return dates === undefined ? [] : [{ kind: 'certificate', node, ...dates }]
 }
 
-/** Describes the most urgent date of the node's own chain, and that of its CAs. */
+/** Describes the most urgent validity date in the node's own chain, and among its CAs. */
 function describeDates(
   chain: readonly CertificateInfo[],
   authorities: readonly CertificateInfo[],

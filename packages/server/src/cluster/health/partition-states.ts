@@ -6,7 +6,7 @@ import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 export interface PartitionStates {
   /** All replicas are live. */
   readonly whole: number
-  /** Some replicas are not live, but a quorum is. With datacenters, that is the home's. */
+  /** Some replicas are down, but a quorum is live (in the home datacenters, if there are any). */
   readonly degraded: number
   /** No quorum is live. */
   readonly unavailable: number
@@ -38,8 +38,8 @@ export class PartitionWatch {
   }
 
   /**
-   * The states of the partitions for which each datacenter counts, by its own replicas alone. Empty
-   * in a cluster without datacenters.
+   * For each datacenter, the states of its partitions, counting only its own replicas. Empty in a
+   * cluster without datacenters.
    */
   statesByDatacenter(view: ClusterView): ReadonlyMap<string, PartitionStates> {
     this.forgetIfChanged(view)
@@ -94,7 +94,7 @@ function datacenterStates(view: ClusterView): ReadonlyMap<string, PartitionState
   return all
 }
 
-/** Yields each row, the numbers of keyspaces that have it, and its partitions in each of them. */
+/** Yields each distinct replica set, its partitions per keyspace, and those keyspaces. */
 function* countRows(
   view: ClusterView,
 ): Iterable<[row: Row, partitions: number, keyspaces: readonly number[]]> {

@@ -9,8 +9,8 @@ import { GoalRows, placementTableOf } from '../topology/goal-rows'
  * can serve them. Problems that all nodes may have at the same time, such as full disks, are no
  * reason: reads still work, and some node must serve them.
  *
- * @param level With datacenters the default is LOCAL_QUORUM: a datacenter that is cut off from the
- * home must keep its nodes.
+ * @param level With datacenters the default is LOCAL_QUORUM, so that a datacenter that is cut off
+ * from the others keeps its nodes in the load balancer.
  */
 export function unreadiness(
   view: ClusterView | undefined,
@@ -25,13 +25,13 @@ export function unreadiness(
 }
 
 /**
- * Why a node that has lost its disk and joined again is not ready; undefined once the data of the
- * former member at its address has been copied. A supervisor would otherwise stop the next node.
+ * Why a node that has lost its disk and joined again is not ready; undefined once it has the data
+ * of the former member at its address. Otherwise a rolling restart would go on to the next node.
  */
 export function replacementReason(view: ClusterView): string | undefined {
   const { members, removed, seats, rows, before } = view.map
   const { address, phase } = view.memberAt(view.ownIndex)!
-  // A later member at this address was a stand-in, and this node is back with its own data.
+  // Only earlier seats count. A later member at this address merely stood in for this node.
   const isFormer = (each: { readonly id: string; readonly address: string }) =>
     each.address === address && seats.indexOf(each.id) < view.ownIndex
   const former = removed.filter(isFormer).map(({ id }) => id)
@@ -40,7 +40,7 @@ export function replacementReason(view: ClusterView): string | undefined {
       former.some((id) => placementTableOf(placement).memberIds.includes(id)),
     )
   const holder = members.find((each) => isFormer(each) && each.phase !== 'joined')
-  // The map does not say whether this node got its share here, or has brought it along.
+  // This node has a share of the data, but the map does not say at which address it got it.
   if (holder !== undefined && phase !== 'joined') {
     return (
       'the former member at this address is still a member, and this node lacks its data: ' +
@@ -55,7 +55,7 @@ export function replacementReason(view: ClusterView): string | undefined {
     )
   }
   if (former.length === 0) return undefined
-  // After an accepted loss, rows drop their lost holders before the copy begins.
+  // After `--accept-loss`, a partition drops its lost replicas before the copy begins.
   const isReplacing = before !== undefined && namesFormer(before)
   const goal = new GoalRows(view.map, seats)
   for (const [partition, { holders }] of rows) {
@@ -84,6 +84,6 @@ function clockReason(stamper: Pick<Stamper, 'refusal'>): string | undefined {
 function canRead(view: ClusterView, level: ConsistencyLevel): boolean {
   const isReadable = (row: Row) =>
     quorumOf(row, ConsistencyLevel[level]).present.isMet(view.liveAmong(row.readReplicas))
-  // The first row usually decides, and finding all rows takes long in a large cluster.
+  // The first partition usually decides, and `allRows` takes long in a large cluster.
   return isReadable(view.rowOf(0)) || view.allRows.some(isReadable)
 }

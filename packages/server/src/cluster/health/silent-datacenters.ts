@@ -2,14 +2,14 @@ import { ConsistencyLevel, replicaBits } from '@cassiopeia/protocol'
 import { lostCommand } from '../members/plan/losses'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 
-/** The datacenters with replicas of which no node answers. */
+/** The datacenters that hold replicas, but in which no node answers. */
 export interface SilentDatacenters {
   readonly names: readonly string[]
   /** The addresses of their members. */
   readonly addresses: readonly string[]
-  /** Whether some partition lacks a quorum, and would have one with them. */
+  /** Whether some partition lacks a quorum, and would have one with these datacenters. */
   readonly blocksQuorum: boolean
-  /** The command that gives them up. */
+  /** The `cassio` command that declares them lost. */
   readonly command: string
 }
 

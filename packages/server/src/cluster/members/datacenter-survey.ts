@@ -12,13 +12,13 @@ export interface DatacenterObservation {
   readonly datacenter: string
   /** The addresses of its live members. */
   readonly live: readonly string[]
-  /** The shortest of the usual round trips to them; absent if none is measured. */
+  /** The shortest usual round trip to a live member; absent if none has been measured. */
   readonly roundTripMs?: number
   /** The time since a heartbeat arrived from it; absent if none has since this node started. */
   readonly silentMs?: number
 }
 
-/** Announces that the member with this seat is about to take over the map of this epoch. */
+/** Announces that the member with this seat is about to begin a `Takeover` at this epoch. */
 export interface TakeoverClaim {
   readonly seat: number
   readonly epoch: number
@@ -30,7 +30,7 @@ export interface SurveyAnswer {
   readonly datacenter: string
   readonly isLeader: boolean
   readonly sightings: readonly DatacenterObservation[]
-  /** The seats that have announced a `Takeover` of its map; its own only until that has ended. */
+  /** Seats that have claimed a `Takeover` at this epoch; the sender's only while that runs. */
   readonly candidates: readonly number[]
 }
 
@@ -69,12 +69,12 @@ export class DatacenterSurvey implements SurveyPeer {
    * old states of dead members are passed on too.
    */
   private readonly heardMs: number[] = []
-  /** By seat: the epoch of the member's last candidacy. */
+  /** By seat: the epoch of the member's last `TakeoverClaim`. */
   private readonly candidacies = new Map<number, number>()
 
   constructor(private readonly parts: SurveyParts) {}
 
-  /** Call this regularly in a cluster with schemes. */
+  /** Call this regularly in a cluster that places replicas by datacenter. */
   tick(view: ClusterView): void {
     for (const seat of view.everyone) {
       if (view.isLive(seat)) this.heardMs[seat] = this.parts.loads.arrivedMs(view.map.seats[seat]!)
@@ -92,7 +92,7 @@ export class DatacenterSurvey implements SurveyPeer {
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   }
 
-  /** Only this node forgets its candidacy. Others learn that from its answers. */
+  /** Drops this node's own claim. Other nodes learn that from this node's answers. */
   withdraw({ seat }: TakeoverClaim): void {
     this.candidacies.delete(seat)
   }
@@ -126,7 +126,7 @@ export class DatacenterSurvey implements SurveyPeer {
   }
 }
 
-/** The planner's facts from the answers. Pure. */
+/** Derives round trips and silences between datacenters from the answers, for the planner. Pure. */
 export function surveyFacts(
   answers: readonly SurveyAnswer[],
 ): Required<Pick<PlanFacts, 'roundTripMs' | 'silentMs'>> {
@@ -139,7 +139,7 @@ export function surveyFacts(
   return {
     roundTripMs: (from, to) => {
       const pair = JSON.stringify([from, to])
-      // A lone node has no neighbour to measure.
+      // Within a datacenter the default is 0, because a lone node has no neighbour to measure.
       const own = from === to ? 0 : undefined
       if (!roundTrips.has(pair)) roundTrips.set(pair, least(from, to, 'roundTripMs') ?? own)
       return roundTrips.get(pair)

@@ -9,18 +9,18 @@ import { majoritiesOf, nextHolders, replicasOf } from './rebalance/row-moves'
  * Decides whether a node that has left its cluster may delete its data. It may if the cluster has
  * every write that this node acknowledged at QUORUM, which is so in two cases:
  *
- * 1. The node has handed its data over: in a committed map, no row names it. A row drops a holder
- *    that is still a member only after its next holders have the data. The node gets no new data
- *    without a newer map.
- * 2. It was removed as dead, but in each row of its last map the holders that are still members
- *    share a replica with every quorum. So each such write was on one of them. Those members may
- *    have lost their disks too, so the cluster must also have rebuilt the rows, which needs them.
+ * 1. The node has handed its data over: in a committed map, it is a replica of no partition. A
+ *    partition drops a replica that is still a member only after the new replicas have the data.
+ *    The node gets no new data without a newer map.
+ * 2. It was removed as dead, but for each partition of its last map, the replicas that are still
+ *    members intersect every quorum. So each such write was on one of them. Those members may have
+ *    lost their disks too, so the cluster must also have rebuilt the partitions from them.
  *
- * It also may if its whole datacentre was given up, as by `--lost`, and another one has kept each
- * of its partitions. The operator has then accepted the loss of the last writes.
+ * The node may also delete its data if its whole datacenter was given up, as by `--lost`, and
+ * another has kept each of its partitions. The operator has then accepted losing the last writes.
  *
  * Otherwise the cluster may have gone on by `--accept-loss` or `--recover`, and this directory may
- * hold the only copy of some writes. The map does not record that, so the data stays in doubt.
+ * hold the only copy of some writes. The map does not record that, so the data is kept.
  *
  * Pure.
  */
@@ -34,7 +34,7 @@ export interface FormerMember {
   readonly nodeId: string
   /** The last map that the node has stored. */
   readonly map: ClusterMap
-  /** Whether it has seen a committed map in which `holdsNothing`. */
+  /** Whether the node has seen a committed map for which `holdsNothing` was true. */
   readonly hasHandedOver: boolean
 }
 
@@ -51,7 +51,7 @@ export function judgeDeparture(own: FormerMember, { map, isMoving }: ClusterNow)
   }
   const members = new Set(map.members.map(({ id }) => id))
   if (members.has(own.nodeId)) return { do: 'stay' }
-  // Such a map may be from before this node has joined.
+  // A map this old may be from before this node joined, so it proves no removal.
   if (map.epoch <= own.map.epoch) {
     return { do: 'wait', reason: `the cluster answers with the old epoch ${map.epoch}` }
   }
@@ -70,7 +70,7 @@ export function judgeDeparture(own: FormerMember, { map, isMoving }: ClusterNow)
   return { do: 'erase' }
 }
 
-/** Whether the node is neither a holder of any partition, nor about to become one. */
+/** Whether the node is neither a replica of any partition, nor about to become one. */
 export function holdsNothing(map: ClusterMap, nodeId: string): boolean {
   const seat = map.seats.indexOf(nodeId)
   return ![...allRows(map).values()].some((row) => replicasOf(row).includes(seat))
@@ -90,7 +90,7 @@ function partitionsAtRisk({ map, nodeId }: FormerMember, members: ReadonlySet<st
       continue
     }
     const left = replicaBits(replicas, (seat) => !isGone(seat))
-    // The move may have ended since, and later writes needed only the next holders.
+    // The move may have ended since, and later writes then needed only the new replicas.
     const { present, next } = majoritiesOf(row)
     if (!present.isWitnessed(left) || !next.isWitnessed(left)) count += 1
   }

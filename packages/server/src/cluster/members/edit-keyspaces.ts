@@ -31,7 +31,7 @@ import { replicasOf } from './plan/replications'
  */
 
 export interface EditedKeyspaces {
-  /** Undefined if the map is as asked already. */
+  /** Undefined if the map already is as the edit asks. */
   readonly change: MapChange | undefined
   /** The id of the keyspace; undefined after a purge. */
   readonly id: number | undefined
@@ -40,19 +40,19 @@ export interface EditedKeyspaces {
 type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme' | 'lostReplicas'>
 
 /**
- * Applies an edit unless that was done before, by the rule of `access/edit-once.ts`. Otherwise the
- * second attempt of a purge could hit a keyspace that has been created with the name since.
+ * Applies an edit unless the map has its id already (see `access/edit-once.ts`). Otherwise a resent
+ * purge could hit a new keyspace that has been created with the same name since.
  * @throws as `editKeyspaces`.
  */
 export function editKeyspacesOnce(map: ClusterMap, call: KeyspaceEditCall): EditedKeyspaces {
   if (hasEdit(map.access, call)) return { change: undefined, id: editedBefore(map, call.edit)?.id }
   const { change, id } = editKeyspaces(map, call.edit)
-  // Only a repetition has another attempt, which could change something later.
+  // An edit without effect is recorded only if it was resent: its first attempt may still arrive.
   if (change === undefined && call.isRepeat !== true) return { change, id }
   return { change: { epoch: map.epoch, ...change, access: withEdit(map.access, call) }, id }
 }
 
-/** The keyspace that is most likely the one of an earlier edit, for the answer. */
+/** Guesses which keyspace an already applied edit was about, for the answer. */
 function editedBefore({ keyspaces = [] }: ClusterMap, edit: KeyspaceEdit): Keyspace | undefined {
   if (edit.action === 'purge' || (edit.action === 'drop' && edit.purge)) return undefined
   const name = (edit.action === 'undrop' && edit.as) || edit.name
@@ -121,7 +121,7 @@ function change(map: ClusterMap, known: Keyspace, settings: KeyspaceSettings): E
   return { change: { epoch: map.epoch, ...target, ...before }, id: known.id }
 }
 
-/** The tables stay as they are, so that a purge moves nothing and cannot be refused. */
+/** Leaves the placement tables alone, so that a purge moves no data and cannot be refused. */
 function purge(map: ClusterMap, purged: readonly Keyspace[]): EditedKeyspaces {
   const keyspaces = map.keyspaces!.filter((each) => !purged.includes(each))
   return { change: { epoch: map.epoch, keyspaces }, id: undefined }
@@ -135,7 +135,7 @@ function replaced(map: ClusterMap, keyspace: Keyspace): Keyspace[] {
   return map.keyspaces!.map((each) => (each.id === keyspace.id ? keyspace : each))
 }
 
-/** A new keyspace is like keyspace 0, but has only the datacenters that `factors` names. */
+/** A new keyspace has the default keyspace's replicas, unless `factors` names its datacenters. */
 function newReplicas(map: ClusterMap, settings: KeyspaceSettings): Replicas {
   const { factors } = settings
   if (factors === undefined || map.scheme === undefined) return changedReplicas(map, map, settings)
@@ -161,7 +161,7 @@ function changedReplicas(
     )
   }
   const each = scheme.map(({ datacenter, factor }) => [datacenter, replicationFactor ?? factor])
-  // A lost datacenter is unknown to the cluster, but a keyspace may still renounce it.
+  // A factor of 0 for a lost datacenter is allowed, although the cluster no longer knows it.
   const isAbsent = (name: string) =>
     lostReplicas.some(({ datacenter }) => datacenter === name) &&
     scheme.every(({ datacenter }) => datacenter !== name)

@@ -15,9 +15,9 @@ import { PeerInterface } from '../topology/peer-interface'
 
 /** The call that a member serves for the node that raises the feature level. */
 export interface LevelPeer {
-  /** Writes the level into the manifest. @returns the level that the manifest has then. */
+  /** Writes the level into the member's manifest. @returns the level that is stored then. */
   store(call: { readonly level: number }): Promise<number>
-  /** @throws CassioError CASSIO_REFUSED if the member's keys keep it from storing the level. */
+  /** @throws CassioError CASSIO_REFUSED if the member holds keys that the level reserves. */
   check(call: { readonly level: number }): Promise<null>
 }
 
@@ -48,10 +48,12 @@ export interface LevelRaiserParts {
 }
 
 /**
- * Carries out the steps of `LevelCore`, as the leader of the voters and as a member.
+ * Raises the cluster's feature level: performs the steps that `LevelCore` decides, both on the Raft
+ * leader and on each member.
  *
- * Before a level that reserves keys, all members check that they hold none. That is a round of its
- * own: a member that has stored the level could not go back to the release that reads these keys.
+ * Before a level that reserves key prefixes, all members check that they hold no such keys. That is
+ * a separate round: once a member has stored the level, it cannot go back to a release that reads
+ * these keys.
  */
 export class LevelRaiser implements LevelPeer {
   private readonly core = new LevelCore()
@@ -60,7 +62,7 @@ export class LevelRaiser implements LevelPeer {
 
   constructor(private readonly parts: LevelRaiserParts) {}
 
-  /** Call it regularly while this node leads the voters. */
+  /** Call it regularly while this node is the Raft leader. */
   tick(): void {
     const { changes, features } = this.parts.membership
     const request = this.core.begin(changes.authority.map!, features.announced)
@@ -71,7 +73,7 @@ export class LevelRaiser implements LevelPeer {
   }
 
   async store({ level }: { readonly level: number }): Promise<number> {
-    // A leader of 0.4.0 has not asked before.
+    // A leader of release 0.4.0 does not call `check` first.
     if (reservesKeys(this.parts.store.featureLevel, level)) await this.check({ level })
     await this.parts.membership.storeLevel(level)
     return this.parts.store.featureLevel
@@ -84,9 +86,9 @@ export class LevelRaiser implements LevelPeer {
   }
 
   /**
-   * The level for the map that `recover` makes. If this node has stored a level that its map lacks,
-   * the lost voters may have committed it, and nodes may have used it. So it is kept, unless a live
-   * member shows that it was never committed: that member does not support it, or cannot store it.
+   * Returns the feature level for the map that `--recover` makes. If this node has stored a higher
+   * level than its map has, the lost voters may have committed that level, and nodes may have used
+   * it. So it is kept, unless a live member disproves that by not supporting or not storing it.
    *
    * @throws CassioError if a member's answer is lost.
    */

@@ -15,10 +15,10 @@ import { ACCESS_FORMAT } from '../topology/map-format'
 import { refuse } from './plan/plan-input'
 
 /**
- * The change that adds a node as a member without data, or gives a member another address;
+ * Returns the change that adds a node as a member without data, or gives a member another address;
  * undefined if the map contains it already.
  *
- * @param isThere Whether a member answers at that address.
+ * @param isLive Whether the member with this id answers at the address of the joining node.
  * @throws CassioError if the node cannot join; the message says why.
  */
 export function joinedMap(

@@ -21,7 +21,7 @@ const NAME = /^[A-Za-z][\w-]{0,47}$/
 
 interface Field {
   readonly isValid: (value: unknown) => boolean
-  /** The values that it may have, for the error. */
+  /** Describes the valid values, for the error. */
   readonly is: string
 }
 
@@ -30,7 +30,7 @@ const NEW_NAME: Field = {
   isValid: (value) => typeof value === 'string' && NAME.test(value),
   is: "1 to 48 letters, digits, '_' and '-', and begin with a letter",
 }
-/** Any other text gets the error that lists the keyspaces. */
+/** Accepts nearly any text, so that an unknown name gets the error that lists the keyspaces. */
 const KNOWN_NAME: Field = {
   isValid: (value) => typeof value === 'string' && value.length <= 256,
   is: "a keyspace's name",
@@ -97,7 +97,7 @@ export function parseKeyspaceEdit(params: unknown): KeyspaceEdit {
   return { action, ...Object.fromEntries(given) } as KeyspaceEdit
 }
 
-/** All keyspaces of a map by number, beginning with keyspace 0. */
+/** Describes all keyspaces of a map in order of their numbers, the default keyspace first. */
 export function describeKeyspaces(map: ClusterMap): KeyspaceInfo[] {
   const moving: number[] = []
   for (const partition of map.rows.keys()) {

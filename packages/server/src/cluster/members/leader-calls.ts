@@ -17,8 +17,8 @@ import { type Fields, fieldsOf, PeerInterface } from '../topology/peer-interface
 import type { HoldEdit } from './backups/tombstone-holds'
 
 /**
- * The calls that the leader of the voters serves for other nodes. The methods have their names on
- * the wire, because nodes forward calls by these names.
+ * The calls that the Raft leader serves for other nodes. The methods are named exactly as on the
+ * wire, because nodes forward calls by these names.
  */
 export interface Leader {
   members(call: MembersParams): Promise<MembersAnswer>
@@ -30,7 +30,7 @@ export interface Leader {
   'backup-report'(call: BackupReport): Promise<{ readonly epoch: number }>
   'restore-report'(call: RestoreReport): Promise<RestoreAnswer>
   'tombstone-hold'(call: HoldEdit): Promise<{ readonly epoch: number }>
-  /** These rows are ready for their next stage. */
+  /** Reports that these moving partitions are ready for the next stage of their move. */
   'move-report'(call: MoveReport): Promise<null>
   /** The sender has lost data of these partitions. */
   'move-damage'(call: MoveReport): Promise<null>

@@ -61,7 +61,7 @@ const RETRY_MS = 300
 const HOPS_MAX = 2
 /** A change that conflicts with another one is computed again, at most this many times. */
 const ATTEMPTS = 20
-/** A refusal of these calls is certain, even if an earlier attempt got no answer. */
+/** These calls are safe to repeat: a refusal is final even if an earlier attempt got no answer. */
 const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
   'access',
   'keyspace-edit',
@@ -74,7 +74,7 @@ const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
  * have made the opposite change: a late grant would undo a confirmed revocation.
  */
 const TIMELY: ReadonlySet<LeaderMethod> = new Set(['access', 'keyspace-edit', 'members'])
-/** On a low disk, tombstones for backups may take this share of the free space. */
+/** When the disk is low, tombstones kept for backups may take this share of the free space. */
 const HELD_SHARE_MAX = 1 / 8
 const ACTIONS: readonly MembersParams['action'][] = ['plan', 'change', 'cancel', 'progress']
 
@@ -96,7 +96,7 @@ export interface MembersServiceParts {
   readonly tuning?: Tuning | undefined
 }
 
-/** The id of the node that asks, and how often the call was forwarded. */
+/** How a call came here: the id of the node that asked, and how often it was forwarded. */
 interface Passed {
   readonly from: string
   readonly hops: number
@@ -109,12 +109,12 @@ interface Passed {
 }
 
 /**
- * Changes the members of the cluster. Any node accepts these calls and forwards them to the leader
- * of the voters. The leader proposes the change of the cluster map to the voters, and then moves
- * partitions until they are where the placement has them.
+ * Changes the cluster map: members, users, keyspaces and backup records. Any node accepts these
+ * calls and forwards them to the leader of the voters (the Raft group). The leader proposes the
+ * change, and then moves partitions until their replicas match the map's target placement.
  *
- * `plan/` computes a change, and `rebalance/` moves the partitions. `backups/` edits what the map
- * records about backups.
+ * `plan/` computes a change of members, and `rebalance/` moves the partitions. `backups/` edits
+ * what the map records about backups.
  */
 export class MembersService {
   private readonly rebalancer: Rebalancer
@@ -133,7 +133,6 @@ export class MembersService {
   private readonly recovery: VoterRecovery
   private readonly takeover: Takeover
 
-  /** The progress of moves. */
   readonly watch: MoveWatch
   readonly level: LevelRaiser
   readonly survey: DatacenterSurvey
@@ -193,7 +192,7 @@ export class MembersService {
     }
   }
 
-  /** Reports that rows are ready for their next stage. */
+  /** Reports to the leader that moving partitions are ready for their next stage. */
   async report(report: MoveReport): Promise<void> {
     const { nodeId: from } = this.parts.identity
     await this.toLeader('move-report', report, { from, hops: 0 })
@@ -251,7 +250,7 @@ export class MembersService {
     const { membership, identity, time } = this.parts
     const { view, changes } = membership
     if (view === undefined) throw membership.notFormed()
-    // The leader first checks whether the change has been made already.
+    // With `isRepeat`, the leader first checks whether the change has been made already.
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
     if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed), method, given)
     const successor = method === 'members' ? successorOf(view, lostIn(view.map, given)) : undefined
@@ -301,7 +300,7 @@ export class MembersService {
     return new CassioError('CASSIO_UNAVAILABLE', message, { applied, ...(mayBeLost && { advice }) })
   }
 
-  /** This node as the leader, for a call of the node `from`. */
+  /** Returns this node's implementation of the leader's calls, for a call of the node `from`. */
   private leaderFor({ from, deadlineMs }: Passed): Leader {
     return {
       members: (call) => this.members(call, deadlineMs),
@@ -407,7 +406,7 @@ export class MembersService {
     return { epoch }
   }
 
-  /** Ends the holds on tombstones that have lapsed, and all if this node needs their space. */
+  /** Ends expired backup holds on tombstones; or all holds, if this node's disk is too low. */
   private tendHolds(map: ClusterMap): void {
     const { membership, store, stamper, identity, logger } = this.parts
     if (this.isEndingHolds) return
@@ -469,7 +468,7 @@ export class MembersService {
     return { epoch: changed.epoch, ...(plan && { plan }), move: watch.progressOf(changed) }
   }
 
-  /** Plans or makes a change with `lost` without a leader, whose voters are lost too. */
+  /** Plans or carries out `--lost` when most voters are lost too, so there is no leader. */
   private async giveUp(
     view: ClusterView,
     { action, wish }: MembersParams,
@@ -492,10 +491,7 @@ export class MembersService {
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
   }
 
-  /**
-   * Proposes a change to the voters. If another change was committed first, `make` computes it
-   * again.
-   */
+  /** Proposes a change to the voters. Calls `make` again if another change is committed first. */
   private async change(
     make: (map: ClusterMap, view: ClusterView) => MapChange | undefined,
     deadlineMs?: number,
@@ -509,8 +505,8 @@ export class MembersService {
       if (map.epoch === 1) this.refuseEarlierVersions()
       this.checkDeadline(deadlineMs)
       try {
-        // The voters of the first map are computed from its members. Other members would give other
-        // voters, so from this change on the map names them.
+        // The first map does not list its voters: they are derived from its members. That would
+        // give different voters once members change, so from this change on the map lists them.
         const { voters } = authority
         const changed = await authority.propose(
           map.voters.length > 0 ? change : { ...change, voters },
@@ -525,10 +521,7 @@ export class MembersService {
     }
   }
 
-  /**
-   * Nodes of an earlier release cannot follow changes of members, so the first change needs all
-   * nodes upgraded.
-   */
+  /** Older releases cannot follow changes of members, so the first change waits for upgrades. */
   private refuseEarlierVersions(): void {
     const earlier = this.parts.membership.peers.filter(
       ({ open, mapFormat }) => open && mapFormat < CHANGING_FORMAT,
@@ -539,7 +532,7 @@ export class MembersService {
     throw new CassioError('CASSIO_REFUSED', message)
   }
 
-  /** Moves rows towards the placement, until it has to wait for reports. */
+  /** Moves partitions towards the target placement, until it has to wait for reports. */
   private async rebalance(): Promise<void> {
     const { membership, logger } = this.parts
     const { authority } = membership.changes
@@ -611,8 +604,7 @@ export class MembersService {
     if (seat < 0) return Number.POSITIVE_INFINITY
     if (view.isLive(seat)) return 0
     const { nowMs } = this.parts.time
-    // The silence of a node that never answered is counted from the first time that this node
-    // checks it.
+    // If a node has never answered, its silence counts from this first check.
     this.seenMs[seat] ??= nowMs
     return nowMs - this.seenMs[seat]
   }
@@ -627,14 +619,14 @@ export class MembersService {
   }
 }
 
-/** Most nodes never plan a change. */
+/** Loads the planner lazily, because most nodes never plan a change. */
 function loadPlanner(): typeof import('./plan/plan') & typeof import('./plan/fulfilled') {
   return { ...require('./plan/plan'), ...require('./plan/fulfilled') }
 }
 
 /**
- * The datacentres that a call of `members` gives up. They are checked here, because there may be no
- * leader to do it. @throws CassioError CASSIO_INVALID; CASSIO_REFUSED for an unknown name.
+ * Returns the datacenters that a `members` call declares lost. They are validated here, because
+ * there may be no leader. @throws CassioError CASSIO_INVALID; CASSIO_REFUSED for an unknown name.
  */
 function lostIn(map: ClusterMap, params: unknown): readonly string[] {
   const { action, wish, isRepeat } = (params ?? {}) as Partial<MembersParams>
@@ -644,14 +636,14 @@ function lostIn(map: ClusterMap, params: unknown): readonly string[] {
   return lost
 }
 
-/** Whether the disk is low, and the delete log has a notable share of what is still free. */
+/** Whether the disk is low, and tombstones take much space compared with what is still free. */
 function needsSpaceOfTombstones(store: CellStore): boolean {
   if (!store.isDiskLow) return false
   const { diskFull, deleteTableBytes, diskFreeBytes = 0 } = store.stats()
   return diskFull || deleteTableBytes > diskFreeBytes * HELD_SHARE_MAX
 }
 
-/** A repeated change was refused: a part of it has been made, or other changes came after it. */
+/** The error for a resent change that was refused, although its first attempt may have worked. */
 function doneBefore(refusal: string): CassioError {
   const message = `the members may have changed as asked, but the connection to the leader was lost: check them (${refusal})`
   return new CassioError('CASSIO_REFUSED', message, { applied: 'unknown' })

@@ -6,7 +6,7 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import type { CheckingPeers } from '../../base/transport/reload-check'
 import type { Membership } from '../topology/membership'
 
-/** A reload waits this long for the other nodes. One that is silent has no objection. */
+/** A reload of certificates waits this long for other nodes. Silence counts as consent. */
 const ANSWER_MS = 2_000
 
 export interface PeerCertificatesParts {
@@ -17,17 +17,17 @@ export interface PeerCertificatesParts {
 }
 
 /**
- * Keeps the links of a node with `tlsPeers: 'certificate'` on current certificates.
+ * Moves a node's links to renewed certificates, if it runs with `tlsPeers: 'certificate'`.
  *
  * A link ends when its certificate lapses. After a renewal, all links still have the earlier
  * certificates, and would end together when these expire or their CA is removed. Each node
- * therefore dials its links again: after its own renewal, and when a peer calls with another
- * certificate. It does so for one link at a time, so that it keeps its quorums.
+ * therefore redials its links: after its own renewal, and when a peer connects with a different
+ * certificate. It redials one link at a time, so that it keeps its quorums.
  */
 export class PeerCertificates implements CheckingPeers {
-  /** The channels of links on which either side has shown an earlier certificate. */
+  /** The TLS channels of dialled links whose peer has since presented a different certificate. */
   private readonly outdated = new WeakSet<Channel>()
-  /** The link that was dialled again last. */
+  /** The link that was redialled last. */
   private renewing: PeerLink | undefined
 
   constructor(private readonly parts: PeerCertificatesParts) {}

@@ -12,9 +12,9 @@ import { endHoldsAfterLoss } from './backups/tombstone-holds'
 import type { LevelRaiser } from './feature-level-raiser'
 import { acceptLossCommand, describePastLosses } from './plan/losses'
 
-/** Gives other nodes time to answer, and to send a newer map. */
+/** Recovery waits this long after the start, so that other nodes can answer with a newer map. */
 const RECOVER_AFTER_MS = 10_000
-/** If several nodes have the option, each waits this much longer than the one before it. */
+/** If several nodes have `--recover`, each waits this much longer than the node before it. */
 const TURN_MS = 2_000
 const RETRY_MS = 10_000
 
@@ -28,10 +28,7 @@ export interface RecoveryParts {
   readonly logger: Logger
 }
 
-/**
- * Which values of `recover` have been used. A value counts as used even if there was nothing to
- * recover.
- */
+/** Which values of `recover` have been used, even if there was nothing to recover. */
 export interface UsedRecovery {
   /** `--recover` without an epoch (the value `true`) has been used. This is never reset. */
   readonly bare: boolean

@@ -9,12 +9,12 @@ import type { LevelRaiser } from './feature-level-raiser'
 import type { PlannedChange } from './plan/plan'
 import { refuse } from './plan/plan-input'
 
-/** Clients and tokens may have ids of keyspaces from the lost voters. This many are skipped. */
+/** This many keyspace ids are skipped: the lost voters may have given some to clients or tokens. */
 const SKIPPED_KEYSPACES = 10_000
 
 /**
- * The member that carries out `--lost` because the other voters cannot elect a leader; undefined if
- * they can. It is the live member with the lowest seat outside the lost datacentres. Pure.
+ * Returns the member that carries out `--lost` if the surviving voters cannot elect a leader: the
+ * live member with the lowest seat outside the lost datacenters. Undefined if they can. Pure.
  */
 export function successorOf(view: ClusterView, lost: readonly string[]): number | undefined {
   if (lost.length === 0) return undefined
@@ -38,19 +38,19 @@ export interface TakeoverParts {
 }
 
 /**
- * Gives up datacentres that held the majority of the voters. No leader can commit that change, so
- * the successor makes it alone, and is the only voter afterwards, as with the option `recover`. It
- * then chooses further voters as any leader does.
+ * Gives up datacenters that held the majority of the voters. No Raft leader can commit that change,
+ * so one survivor (`successorOf`) makes it alone, and is the only voter afterwards, as with the
+ * option `recover`. It then chooses further voters as any leader does.
  *
  * This replaces a vote, so it is done only if all of these hold:
  *
- * 1. The voters outside the lost datacentres are no majority, so they have no leader.
- * 2. No member that answers reaches a node of those datacentres: see `refuseAnswering`.
- * 3. Most other members answer, so two groups of survivors cannot both take over.
- * 4. None of them has a newer map, or leads: the map may not have the latest voters yet.
- * 5. No other member may have taken over. One that dies just afterwards is alone with its map, and
- *    would come back as a second leader. So a successor first announces itself to most survivors.
- *    They remember that until they restart, and any two majorities share one of them.
+ * 1. The voters outside the lost datacenters are no majority, so they have no leader.
+ * 2. No member that answers reaches a node of those datacenters: see `refuseAnswering`.
+ * 3. Most surviving members answer, so two groups of survivors cannot both take over.
+ * 4. No survivor has a newer map, or is the leader: this map may not list the latest voters yet.
+ * 5. No other member may have taken over already. If it crashed just afterwards, only it would have
+ *    the new map, and it would return as a second leader. So a successor first announces itself to
+ *    most survivors. They remember that until they restart, and any two majorities overlap.
  *
  * That the lost nodes have stopped cannot be checked; the operator confirms it. The new map bans
  * their ids, so they stop as soon as they reach a survivor.
@@ -85,7 +85,7 @@ export class Takeover {
   }
 
   /**
-   * @param view The one that was checked, and for whose map the change was planned.
+   * @param view The view that passed `check`, and for whose map the change was planned.
    * @param checkTime Throws if the caller has stopped waiting.
    */
   async commit(

@@ -52,7 +52,6 @@ export function checkMember(
   )
 }
 
-/** Returns the error that a removed member gets. */
 export function removedError(epoch: number): CassioError {
   const message = `this node was removed from the cluster at epoch ${epoch}: to join again, start it with an empty directory`
   return new CassioError('CASSIO_REFUSED', message)

@@ -38,16 +38,13 @@ const ENTRY_BYTES_MAX = 256 * 1024
 /** After a write failed on a full disk, it is tried again after this many ticks. */
 const RETRY_TICKS = 25
 
-/** Between two recoveries, neither the term nor the index grows by this much. */
+/** `recover` raises term and index by this much, more than they grow between recoveries. */
 const RECOVERY_STEP = 1_000_000
 
 type RaftState = State<Buffer, Buffer>
 
 export interface AuthorityOwner {
-  /**
-   * The voters have committed this map. `change` led to it from the epoch before; undefined if only
-   * the whole map is known.
-   */
+  /** Called with each committed map. `change` is undefined if the map came from a snapshot. */
   onDecided(map: ClusterMap, change?: MapChange): void
   /** Sends a message to a voter, by id. It may get lost. */
   onRaftMessage(to: string, message: Buffer): void
@@ -95,7 +92,7 @@ export class Authority {
   /** The latest committed map that this voter knows. */
   map: ClusterMap | undefined
   private raft: Raft<Buffer, Buffer> | undefined
-  /** Proposals without a result, by the command's buffer. The log contains the same object. */
+  /** Pending proposals, by the identity of the command's buffer, which the log also holds. */
   private readonly proposals = new Map<Buffer, Proposal>()
   private readonly events: Event<Buffer, Buffer>[] = []
   private isStepping = false
@@ -138,10 +135,7 @@ export class Authority {
     this.begin(record.state as RaftState)
   }
 
-  /**
-   * Starts this node as a voter if it is one of the first voters. All founding members compute the
-   * same ones.
-   */
+  /** Starts Raft if this node is one of the first voters, which all founders compute alike. */
   found(map: ClusterMap): void {
     if (this.raft !== undefined || map.epoch !== 1) return
     const voters = foundingVoters(map)
@@ -227,8 +221,8 @@ export class Authority {
 
   /**
    * Makes this node the only voter, starting from this map, after the majority of the voters was
-   * lost for good. Voters that are left follow it, because its term and its log are ahead of
-   * theirs. The lost ones must not be members of `map`.
+   * lost for good. Surviving voters follow this node, because its term and its log are ahead of
+   * theirs. The lost voters must not be members of `map`.
    *
    * The record is durable before the map is used. Otherwise a crash could leave a map whose only
    * voter still waits for the lost ones.
@@ -253,8 +247,7 @@ export class Authority {
     } finally {
       this.isRecovering = false
     }
-    // This must come last: the only voter elects itself immediately, and `isRecovering` would stop
-    // that.
+    // This must come last: the only voter elects itself now, which `isRecovering` would prevent.
     if (!this.closed) this.begin(recovered)
   }
 
@@ -292,7 +285,7 @@ export class Authority {
         for (const effect of this.raft!.step(next)) this.carryOut(effect)
       }
     } catch (error) {
-      // Raft imports nothing, so its invariants are reported here.
+      // The Raft package cannot import `invariant`, so its broken invariants are reported here.
       if (error instanceof BrokenInvariant) invariant(false, error.message)
       throw error
     } finally {
@@ -407,14 +400,14 @@ export class Authority {
 }
 
 /**
- * A term or index above that of every other voter. This node's own may be from before earlier
- * recoveries, or 0 if it was never a voter. But each recovery has removed a node.
+ * Returns a term or index above that of every other voter. This node's own may predate earlier
+ * recoveries, or be 0. But each recovery removed a node, so `removed` bounds their number.
  */
 function aheadOfVoters(own: number, { removed }: ClusterMap): number {
   return Math.max(own + RECOVERY_STEP, 2 * RECOVERY_STEP * removed.length)
 }
 
-/** Applies a command as every voter does. An invalid change has no effect on any of them. */
+/** Applies a command to the map. An invalid change has no effect, on every voter alike. */
 function changed(map: ClusterMap, command: Buffer): { map: ClusterMap; change?: MapChange } {
   try {
     const change = decodeMapChange(command, map)

@@ -18,19 +18,19 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import { GoalRows, hasSameTables, isSameBlockGoal, placementTableOf } from './goal-rows'
 import { groupBlocks } from './keyspace-blocks'
 
-/** The replicas of one partition, as this node uses them. Nodes are given by their seats. */
+/** The replicas of one partition. Nodes are given by seat: their number in the cluster map. */
 export interface Row {
   /** The epoch at which the replicas last changed. */
   readonly version: number
   /** The nodes that hold the partition, in the same order on all nodes. */
   readonly holders: readonly number[]
-  /** The same nodes, but this node comes first if it is one of them. Reads use their votes. */
+  /** The same nodes, but this node comes first if it is one of them. Reads ask these. */
   readonly readReplicas: readonly number[]
   /** The nodes that receive writes: the read replicas, then the joining node. */
   readonly targets: readonly number[]
   /** The replication factor by which consistency levels among the read replicas are computed. */
   readonly factor: number
-  /** The datacenters that count; undefined if all holders count as one group. */
+  /** The factor in each datacenter that quorums use; undefined if datacenters are ignored. */
   readonly scheme?: Scheme | undefined
   readonly sites?: Sites
   /** Usually undefined, because the partition does not move. */
@@ -52,27 +52,24 @@ export function quorumOf(row: Row, level: ConsistencyCode): RowQuorum {
 }
 
 /**
- * A cluster map as one node uses it: nodes by seat, with the link to each. Only the links change,
- * when a member is found at another address.
+ * A cluster map as one node uses it: the members by seat (their fixed number), the link to each,
+ * and each partition's replicas. Only the links change, when a member turns up at another address.
  */
 export class ClusterView {
-  /** The only placement table, or that of the first home. Its size is that of one keyspace. */
+  /** The only placement table, or that of the first home datacenter. It covers one keyspace. */
   readonly table: PlacementTable
   /** Where replicas should be. `rowOf` returns where they are now. */
   readonly goal: GoalRows
-  /** Whether the map has a scheme, which it then keeps. Otherwise all nodes count as near. */
+  /** Whether replicas are set by datacenter, which is permanent. If not, no node is remote. */
   readonly hasDatacenters: boolean
   readonly ownDatacenter: string
   readonly ownIndex: number
-  /**
-   * The epoch since which the members and their addresses have been the same, as far as this node
-   * knows.
-   */
+  /** The epoch at which this node last saw the members or their addresses change. */
   readonly membersEpoch: number
   readonly everyone: readonly number[]
   /**
-   * Whether the feature level implies every ability of WELCOME for all members, also for those that
-   * are down. The abilities that peers have announced then no longer matter.
+   * Whether the feature level guarantees all abilities that the handshake can announce, even for
+   * members that are down. What peers have announced then no longer matters.
    */
   readonly hasBaseline: boolean
   private readonly isAlone: boolean
@@ -86,9 +83,9 @@ export class ClusterView {
   private readonly members: readonly (ClusterMember | undefined)[]
   private readonly sites: Sites
   private readonly seatsByAddress: ReadonlyMap<string | undefined, number>
-  /** The rows of keyspace 0, as far as they have been needed. */
+  /** The rows of the default keyspace, computed on demand. */
   private readonly rows: (Row | undefined)[]
-  /** The same for all keyspaces, by their numbers. */
+  /** The rows of all keyspaces, by keyspace number. A block is one keyspace's partitions. */
   private readonly blocks: ((Row | undefined)[] | undefined)[]
   private groups: readonly (readonly number[])[] | undefined
   private readonly sharedRows = new Map<string, Row>()
@@ -134,8 +131,8 @@ export class ClusterView {
     this.sites = sitesOf(map, this.ownIndex)
     this.ownDatacenter = this.sites.own!
     this.hasDatacenters = map.scheme !== undefined
-    // If two members have the same address, it belongs to the one that joined last. The other one
-    // has lost its disk, and waits to be replaced.
+    // If two members have the same address, it belongs to the one that joined last. The other
+    // member has lost its disk, and waits to be replaced.
     this.seatsByAddress = new Map(this.members.map((member, seat) => [member?.address, seat]))
     for (const peer of links.values()) peer.member = -1
     this.peers = this.members.map((member, seat) => {
@@ -154,7 +151,7 @@ export class ClusterView {
     this.blocks[0] = this.rows
   }
 
-  /** The rows that are the same in a later view, by the numbers of their keyspaces. */
+  /** Returns the cached rows that a later view can reuse, by keyspace number. */
   private blocksFor({ map, goal }: ClusterView): ClusterView['blocks'] {
     const { map: own } = this
     const isSameGrid = own.clusterId === map.clusterId && own.partitionBits === map.partitionBits
@@ -169,9 +166,8 @@ export class ClusterView {
   }
 
   /**
-   * Assigns an open connection to the member that has answered. The map has only that member's last
-   * known address: nodes may have exchanged their addresses, or taken over the address of a removed
-   * one.
+   * Assigns an open link to the member that has answered on it. The address is not enough: nodes
+   * may have exchanged their addresses, or taken over the address of a removed node.
    */
   bind(peer: PeerLink): void {
     const links = this.peers as (PeerLink | undefined)[]
@@ -193,7 +189,7 @@ export class ClusterView {
     return this.seatsByAddress.get(this.members[seat]?.address) !== seat
   }
 
-  /** The number of partitions in all blocks, also in those that no keyspace uses. */
+  /** The number of partitions of all keyspaces, including unused keyspace numbers. */
   get partitionCount(): number {
     return this.map.versions.length
   }
@@ -238,7 +234,7 @@ export class ClusterView {
     return this.groups
   }
 
-  /** The rows of all partitions, without repetitions. Those of keyspaces may differ in version. */
+  /** The distinct rows of all partitions. Keyspaces with the same replicas count only once. */
   get allRows(): readonly Row[] {
     this.distinctRows ??= [...new Set(this.blockGroups.flatMap(([at]) => this.rowsOfBlock(at!)))]
     return this.distinctRows
@@ -252,10 +248,7 @@ export class ClusterView {
     return this.blockRows[number]
   }
 
-  /**
-   * The nodes that hold a partition, this node first if it is one of them. A joining node is not
-   * included.
-   */
+  /** The nodes that hold a partition, this node first. A joining node is not included. */
   replicasOf(partition: number): readonly number[] {
     return this.rowOf(partition).readReplicas
   }
@@ -278,7 +271,7 @@ export class ClusterView {
   private findRow(partition: number): Row {
     const { map, ownIndex } = this
     const { holders, factor, scheme, move } = map.rows.get(partition) ?? this.goal.rowOf(partition)
-    // The last blocks vanish when their keyspaces are purged.
+    // `versions` shrinks when the keyspaces with the highest numbers are purged.
     const version = map.versions[partition] ?? map.epoch
     const counting = scheme === undefined ? factor : JSON.stringify(scheme)
     // Many partitions have the same replicas. One shared object for all of them stays in the
@@ -300,10 +293,7 @@ export class ClusterView {
     return row
   }
 
-  /**
-   * Rows without a move that have the same number of replicas and the same factor share their
-   * quorums.
-   */
+  /** Rows without a move share their quorums if they have the same size and factor. */
   private quorumsAtRest(holders: number, factor: number): Row['quorums'] {
     const name = `${holders} ${factor}`
     const quorums = this.sharedQuorums.get(name) ?? []
@@ -356,7 +346,7 @@ export class ClusterView {
     return known?.address ?? id
   }
 
-  /** How many partitions of keyspace 0 the member holds. */
+  /** How many partitions of the default keyspace the member holds. */
   partitionsOf(seat: number): number {
     this.loads ??= this.countLoads()
     return this.loads[seat]!
@@ -378,7 +368,7 @@ export class ClusterView {
 /** The datacenters of all seats, as the node with the seat `own` sees them. */
 export function sitesOf(map: ClusterMap, own = -1): Sites {
   const byId = new Map([...map.removed, ...map.members].map((each) => [each.id, each.datacenter]))
-  // Nodes that were removed before their datacenter was recorded form one without a name.
+  // Nodes that were removed before the map recorded datacenters get the empty name.
   const names = map.seats.map((id) => byId.get(id) ?? '')
   return { own: names[own], of: (seat) => names[seat] }
 }

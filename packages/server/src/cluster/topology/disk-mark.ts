@@ -31,9 +31,7 @@ export class DiskMark {
     return new DiskMark(path, disk, value, value)
   }
 
-  /**
-   * Called with each heartbeat. @param writes How many cells this node has written since its start.
-   */
+  /** Called with each heartbeat. @param writes The number of cells written since the start. */
   tick(nowMs: number, writes: number): void {
     if (this.isWriting || writes === this.seenWrites || nowMs < this.risenMs + RISE_EVERY_MS) return
     this.seenWrites = writes
@@ -52,15 +50,14 @@ export class DiskMark {
   }
 }
 
-/** A node's gossip state from before it connected. */
 export interface KnownNode {
   readonly generation: number
   readonly load: NodeLoad
 }
 
 /**
- * @param known The node's gossip state from before it connected.
- * @throws CassioError CASSIO_CORRUPT when the node's disk is older than that.
+ * Refuses a node whose disk is an old copy: its generation or mark is below what gossip knows.
+ * @throws CassioError CASSIO_CORRUPT.
  */
 export function refuseOldCopy(
   { nodeId, address, generation, diskMark }: Hello,

@@ -11,17 +11,17 @@ import { type Announced, blockersOf, reservesKeys } from './feature-level-core'
 
 /**
  * Decides whether a feature may be used. A feature that a node of an earlier release could misread
- * gets a number in `FeatureLevel`, and asks here before it is used:
+ * gets a number in `FeatureLevel`, and its code checks here first:
  *
  *   features.require(FeatureLevel.keyspaces, 'keyspaces')   // where a client asks for it
  *   if (features.has(FeatureLevel.partialRepair)) …         // where there is another way
  *
- * Ask only where a use begins. **Never ask when another node sends a call or a cell:** that node
- * may have got the map first. Accepting is safe, because every member has stored the level before
- * any map has it.
+ * Check only where a use begins. **Never check when another node sends a call or a cell:** that
+ * node may have got the map first. Accepting is safe, because every member has stored the level
+ * before any map has it.
  */
 export class FeatureGate {
-  /** Returns the addresses of the members that report keys with a reserved prefix. */
+  /** Returns the addresses of members that still hold old keys with a prefix now reserved. */
   withLeftovers: () => readonly string[] = () => []
 
   /** @param ownMax The level that this node announces. */

@@ -12,27 +12,27 @@ export type Announced = (id: string) => number | undefined
 
 type LevelMap = Pick<ClusterMap, 'epoch' | 'members' | 'featureLevel'>
 
-/** Step 1 of an attempt: these members are to store the level. */
+/** Step 1 of `LevelCore`: these members must store the level. */
 export interface LevelRequest {
   readonly level: number
   readonly members: readonly string[]
 }
 
 /**
- * Decides when the feature level rises. The leader of the voters runs it. Pure.
+ * Decides when the cluster's feature level rises. The Raft leader runs it. Pure.
  *
  *   idle ── all members announce more ──> asking ── all have confirmed ──> a change of the map
  *    ^──────────── any has failed ──────────┘
  *
- * 1. Each member writes the level into its manifest, and confirms. From then on no program without
- *    that level starts on its directory.
+ * 1. Each member writes the level into its store's manifest, and confirms. From then on no release
+ *    without that level starts on its directory.
  * 2. The leader proposes the level, for the epoch in which it has asked.
  *
  * Invariant: when the voters commit a level, every member of that map has it on its disk. The
  * change takes effect only at the epoch of step 1, so the members are those that have confirmed,
- * and a stored level never falls. Nodes that come later are refused below the level, and store it
- * before their first map. So no member can misread a feature, even if its own map is still old. In
- * particular no voter drops the field from the change.
+ * and a stored level never falls. Nodes that join later must support the level, and store it before
+ * their first map. So no member can misread a feature, even if its own map is still old. In
+ * particular, no voter is so old that it would drop the level from the change.
  *
  * Nothing here is durable. A new leader begins again, and members confirm again.
  *
@@ -75,7 +75,7 @@ interface Attempt {
   hasFailed: boolean
 }
 
-/** Whether a rise between these levels reserves keys that releases up to 0.3.0 have stored. */
+/** Whether this rise reserves key prefixes that clients could use in releases up to 0.3.0. */
 export function reservesKeys(from: number, to: number): boolean {
   return from < FeatureLevel.keyspaces && to >= FeatureLevel.colocatedKeys && from < to
 }

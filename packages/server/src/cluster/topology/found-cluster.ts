@@ -18,12 +18,11 @@ import { decodeFounder, type FoundingView } from './founding-core'
 import type { Goal } from './goal-rows'
 
 /**
- * The first cluster map. Every founding member computes the same one from the same facts. The
- * cluster's id is a hash of these facts, so a cluster that was founded with other facts has another
- * id.
+ * Computes the first cluster map. Every founding member gets the same result from the same facts.
+ * The cluster's id is a hash of these facts, so other facts give another id.
  *
- * @throws CassioError CASSIO_IDENTITY when two members have the same node id, or the same part of
- * it that breaks ties between stamps; CASSIO_CONFIG when the founders do not fit the scheme.
+ * @throws CassioError CASSIO_IDENTITY when two members have the same node id, or the same `nodeTag`
+ * (which breaks ties between stamps); CASSIO_CONFIG when the founders do not fit the scheme.
  */
 export function foundCluster(
   view: FoundingView,

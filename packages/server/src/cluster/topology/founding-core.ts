@@ -43,11 +43,11 @@ function isLowered(before: string, after: string): boolean {
   return featureLevel < featureLevelOf(was) && encodeFounder({ ...was, featureLevel }) === after
 }
 
-/** The body of FOUNDING from a founder that has no map yet. */
+/** The body of a FOUNDING message from a founder that has no map yet. */
 export interface FoundingMessage {
   /** The sender's own description, or its complete view. */
   readonly view: FoundingView
-  /** Stands for the sender's complete view. */
+  /** The hash of the sender's view, once that is complete. */
   readonly digest?: string
 }
 
@@ -60,13 +60,13 @@ export interface FoundingMessage {
  * 3. When all digests equal its own, the founders have agreed.
  *
  * The members of a complete view never change, because another member may already have formed the
- * cluster from it. So a founding member whose disk is wiped after that counts as a stranger.
+ * cluster from it. So a founder whose disk is wiped after that counts as a different node.
  *
- * The feature level is a part of each description, so the founders agree on it like on the rest,
- * and the first map has it. A founder may restart with another level, so all describe themselves
- * with the lowest level that they have seen, and levels may fall in a complete view. That cannot
- * give two maps: a founder that has formed the cluster reports no other view, and it has not
- * reported a lower one before, because its level never rises.
+ * Each description includes a feature level, so the founders agree on the level of the first map. A
+ * founder may restart with another level. So all describe themselves with the lowest level that
+ * they have seen, and levels may fall even in a complete view. That cannot give two maps: a founder
+ * that has formed the cluster reports no other view afterwards, and it has reported no lower level
+ * before, because its level never rises.
  *
  * Rejected: founding at level 0 and raising the level afterwards, because every new cluster would
  * wait for an election first. Also rejected: sending the view whenever it changes, which takes N³
@@ -96,8 +96,8 @@ export class FoundingCore {
   }
 
   /**
-   * Sets this node's own description. It has none while it does not reach all founders, because the
-   * level depends on them.
+   * Sets this node's own description. There is none until it reaches all founders, because the
+   * feature level in it depends on theirs.
    * @returns whether the description has changed.
    */
   describe(own: Founder | undefined): boolean {
@@ -155,7 +155,7 @@ export class FoundingCore {
     return Object.fromEntries(this.founders)
   }
 
-  /** @param readsDigest Whether the receiver does. Earlier releases need the whole view. */
+  /** @param readsDigest False for a receiver of an earlier release, which needs the whole view. */
   message(readsDigest: boolean): FoundingMessage {
     const digest = this.digests.get(this.ownAddress)
     if (digest !== undefined && !readsDigest) return { view: this.view() }
@@ -169,13 +169,13 @@ export class FoundingCore {
     return this.addresses.filter((address) => !this.founders.has(address))
   }
 
-  /** Founding members whose view is not known to be the same as this node's complete one. */
+  /** Founding members that are not yet known to have the same view as this node. */
   undecided(): string[] {
     const own = this.digests.get(this.ownAddress)
     return this.addresses.filter((address) => this.digests.get(address) !== own)
   }
 
-  /** Whether the cluster may form now, from `view()`. The caller must then change it no more. */
+  /** Whether the cluster may form now, from `view()`. The view must not change afterwards. */
   agreed(): boolean {
     return this.isComplete && this.undecided().length === 0
   }

@@ -3,15 +3,15 @@ import { isLoopbackHost, parseAddress } from '@cassiopeia/protocol'
 import type { NodeSettings } from '../../base/common/options'
 
 /**
- * How long a founder must go without a call from a cluster once it has had one, or if it has the
- * option `join`. This also covers names that resolve to a former address for some seconds.
+ * How long a founder waits after a cluster has dialled it, or if it has the option `join`. The time
+ * also covers host names that resolve to a former address for some seconds.
  */
 const LONG_WAIT_MS = 10_000
-/** The time that a member has for its handshake, after its pause between two calls. */
+/** The time that a member needs for its handshake, in addition to its back-off. */
 const CALL_MS = 500
-/** On one machine, members call a closed port with each heartbeat: see `Membership.tick`. */
+/** On one machine, members redial a closed port with each heartbeat: see `Membership.tick`. */
 const LOOPBACK_BEATS = 3
-/** The wait is counted in steps. A stalled process receives no calls, and its steps come late. */
+/** The wait is counted in steps, so that time in which this process stalls does not count. */
 const STEP_MS = 100
 
 type GuardSettings = Pick<
@@ -23,18 +23,18 @@ type GuardSettings = Pick<
  * Keeps founding members that have lost their disks from founding a second, empty cluster.
  *
  * An empty founder cannot tell its first start from a start after a loss. But the members of a
- * cluster never stop calling each other's addresses, and each call names the cluster. So the
- * founder listens for as long as a member may pause between two calls, and each such call starts a
- * longer wait. Until then it does not describe itself to the other founders. Founding needs all of
- * them, so one call to one founder stops it.
+ * cluster never stop dialling each other's addresses, and each handshake names the cluster. So the
+ * founder first listens for as long as a member's back-off may last, and each such handshake starts
+ * a longer wait. While it waits, it does not describe itself to the other founders. Founding needs
+ * all of them, so one handshake with one founder stops it.
  *
  * Members that are down or cut off for the whole wait cannot be heard.
  *
  * Rejected: a long wait for all, which every new cluster would pay for. Also rejected: stopping a
- * cluster that is called by another one, because one forgotten node could then stop any cluster.
+ * cluster that is dialled by another one, because one forgotten node could then stop any cluster.
  */
 export class FoundingGuard {
-  /** The address of the latest caller from a cluster, while this node waits because of it. */
+  /** The address of the cluster member that dialled last, while this node waits because of it. */
   caller: string | undefined
   private leftMs: number
   private isForbidden = false
@@ -79,7 +79,7 @@ export class FoundingGuard {
     })
   }
 
-  /** A node that belongs to a cluster has called. */
+  /** Call it when a node that belongs to a cluster has dialled this one. */
   onCalled(address: string): void {
     this.caller = address
     this.leftMs = Math.max(LONG_WAIT_MS, 2 * this.settings.backoffMaxMs)

@@ -18,8 +18,8 @@ import { FoundingGuard } from './founding-guard'
 /** With each heartbeat, a founder repeats its message to this many others. */
 const REPEATS_PER_BEAT = 8
 /**
- * With more founders than this, they compute the map one after the other, because that takes up to
- * seconds. Usually the first one has sent it to all before it is the turn of the second.
+ * More founders than this take turns to compute the map, because that takes up to seconds. Usually
+ * the first founder has sent the map to all before it is the second one's turn.
  */
 const SIMULTANEOUS_FOUNDERS_MAX = 9
 const BEATS_PER_TURN = 5
@@ -44,9 +44,9 @@ export class Founding {
   readonly guard: FoundingGuard
   private readonly core: FoundingCore
   private readonly repeats: Rotation<PeerLink>
-  /** The version of the core's message that all peers were sent. */
+  /** The `FoundingCore.version` that was last sent to all peers. */
   private sentVersion = 0
-  /** Once the founders have agreed: the heartbeats until this one computes the map. */
+  /** Once the founders have agreed: how many heartbeats this node waits to compute the map. */
   private beatsToTurn: number
   /** The attempt to found the cluster that followed the guard's wait. */
   private founded: Promise<void> | undefined
@@ -69,7 +69,7 @@ export class Founding {
     })
   }
 
-  /** Call it once the links dial. A node that founds a cluster alone has done so afterwards. */
+  /** Call it once the links dial. A sole founder has formed its cluster when this resolves. */
   async start(): Promise<void> {
     const { members, join } = this.settings
     this.describe()
@@ -85,7 +85,7 @@ export class Founding {
 
   /** The founders that this node waits for. */
   missing(): string[] {
-    // The others do not describe themselves either while they cannot reach one of the founders.
+    // Unreached founders come first: until all are reached, the others send no description.
     const unreached = this.others.filter((address) => this.owner.peerAt(address)?.open !== true)
     if (unreached.length > 0) return unreached
     const missing = this.core.missing()
@@ -107,7 +107,7 @@ export class Founding {
     void this.foundIfAgreed()
   }
 
-  /** Call it with each heartbeat. A peer that has a map answers a repeated message with it. */
+  /** Call it with each heartbeat. Repeats the message, so that a peer with a map sends that. */
   tick(): void {
     if (this.isOver) return
     this.send(this.repeats.next(this.owner.peers, REPEATS_PER_BEAT))
@@ -124,7 +124,7 @@ export class Founding {
     return this.settings.members.filter((address) => address !== this.settings.advertise)
   }
 
-  /** Describes this node while it reaches all founders, with the lowest level that they announce. */
+  /** Updates this node's description, with the lowest feature level that any founder announces. */
   private describe(): void {
     const { members, rack, datacenter, weight, featureLevelMax } = this.settings
     if (members.length === 0) return

@@ -18,19 +18,19 @@ export interface BlockGoal {
 
 interface SeatedTable {
   readonly table: PlacementTable
-  /** From the table's numbers to seats. */
+  /** From the table's member indexes to seats, the member numbers of the cluster map. */
   readonly seats: readonly number[]
 }
 
-/** The row of a partition in a block that no keyspace uses. */
+/** The row of a partition whose keyspace number is not in use. */
 const UNUSED_ROW: ReplicaRow = Object.freeze({ holders: Object.freeze([]), factor: 1 })
 
 /**
- * The rows that the placement tables ask for, with nodes given by seat. All keyspaces share the
- * tables, and each uses as many of the first slots as its factor says.
+ * Computes each partition's target replicas (its row) from the placement tables. All keyspaces
+ * share the tables: a keyspace with factor N uses the first N nodes of each partition.
  */
 export class GoalRows {
-  /** The only table, or that of the first home. */
+  /** The only table, or that of the first home datacenter. */
   readonly table: PlacementTable
   /** The ids of the members in all tables. */
   readonly memberIds: readonly string[]
@@ -77,7 +77,7 @@ export class GoalRows {
     return { holders, factor, scheme }
   }
 
-  /** Adds the number of partitions of keyspace 0 that each seat should hold. */
+  /** Adds to each seat how many partitions of the default keyspace it should hold. */
   addLoads(loads: Uint32Array): void {
     const { replicationFactor, scheme } = this.blocks[0]!
     const { table, seats } = this.whole

@@ -30,7 +30,7 @@ import { CHANGING_FORMAT } from './map-format'
 const CALL_TIMEOUT_MS = 15_000
 /** The pause between two rounds of calls. */
 const PAUSE_MS = 1_000
-/** Besides its seeds, a node asks at most this many members that have called it. */
+/** Besides its seeds, a node asks at most this many members that have dialled it. */
 const CALLERS_MAX = 8
 
 /**
@@ -88,7 +88,7 @@ export class Joining implements PeerLinkOwner {
 
   /** The cluster map, and this node's address as the others see it. */
   async find(): Promise<{ readonly map: ClusterMap; readonly host: string }> {
-    // Other callers get only the members of one datacenter.
+    // Without `knowsDatacenters`, the answer has only the members of one datacenter.
     const params: MapParams = { knowsDatacenters: true, datacenters: [this.settings.datacenter] }
     const read = (given: unknown, link: PeerLink) => {
       const full = (given instanceof Uint8Array ? { map: given } : given) as FullMapAnswer | null
@@ -167,7 +167,7 @@ export class Joining implements PeerLinkOwner {
         if (isRejected(failure.code) || refusesConnection(failure.code)) throw failure
       }
       const reason = failure?.message ?? 'not reached yet'
-      // A founding member usually finds no cluster, so that is no warning.
+      // A founding member usually finds no cluster, so it logs this without a warning.
       const level = method === 'map' && this.settings.members.length > 0 ? 'info' : 'warn'
       if (reason !== loggedReason)
         logger[level]('waiting for the cluster to join', { seeds, reason })

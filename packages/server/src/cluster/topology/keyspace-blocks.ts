@@ -7,20 +7,20 @@ import { type GoalRows, isSameBlockGoal } from './goal-rows'
  */
 const PARTITIONS_MAX = 2 ** 19
 
-/** The most keyspaces, with keyspace 0. They are fewer only with more than 13 partition bits. */
+/** The limit on keyspaces, with the default one. It falls only above 13 partition bits. */
 export function keyspacesMaxOf(partitionBits: number): number {
   return Math.max(1, Math.min(KEYSPACES_MAX, PARTITIONS_MAX / 2 ** partitionBits))
 }
 
-/** The numbers of the blocks of partitions that keyspaces use, beginning with 0. */
+/** The numbers of all keyspaces, from 0. Each number names one block of partitions. */
 export function usedBlocks({ keyspaces = [] }: Pick<ClusterMap, 'keyspaces'>): number[] {
   return [0, ...keyspaces.map(({ id }) => keyspaceNumber(id))]
 }
 
 /**
- * Groups the used blocks whose partitions have the same replicas, position by position. Keyspaces
- * share the placement tables, so a question about replicas needs only one block of each group.
- * @returns the numbers in each group.
+ * Groups the keyspaces whose partitions have the same replicas, position by position. Keyspaces
+ * share the placement tables, so a question about replicas needs only one keyspace of each group.
+ * @returns the keyspace numbers in each group.
  */
 export function groupBlocks(map: ClusterMap, goal: GoalRows): number[][] {
   if (map.keyspaces === undefined) return [[0]]

@@ -1,19 +1,19 @@
 import type { ClusterView, Row } from './cluster-view'
 
-/** A partition whose comparison this node leads at the moment. */
+/** A partition whose repair this node leads at the moment. */
 export interface LedPartition {
   readonly partition: number
   /** The seats of the other live replicas. */
   readonly others: readonly number[]
-  /** Addresses of replicas that are not live. Without them nothing can be proven. */
+  /** Addresses of replicas that are not live. Without them repair cannot prove consistency. */
   readonly absent: readonly string[]
 }
 
 /**
- * The partitions that this node leads: those of which it is the first live replica in the order of
- * `Row.holders`. Two nodes that consider each other dead may both lead a partition for a while.
- * That costs work, but does no harm. Partitions that move have no leader, because their tombstones
- * cannot be proven. `led` and `held` cover keyspace 0; for others, ask `among`.
+ * The partitions whose repair this node leads: those of which it is the first live replica in the
+ * order of `Row.holders`. Two nodes that consider each other dead may both lead a partition for a
+ * while. That costs work, but does no harm. Moving partitions have no leader, because repair cannot
+ * prove their tombstones. `led` and `held` cover the default keyspace; for others, use `among`.
  */
 export class Leadership {
   private known: readonly LedPartition[] = []
@@ -27,8 +27,8 @@ export class Leadership {
   }
 
   /**
-   * Those of these partitions that this node leads now.
-   * @param leadsAll Whether it leads all of which it is a replica.
+   * Returns the given partitions that this node leads now.
+   * @param leadsAll Include every partition of which this node is a replica.
    */
   among(partitions: readonly number[], leadsAll = false): LedPartition[] {
     return ledBy(this.view, partitions, liveSeats(this.view), leadsAll)
@@ -42,10 +42,7 @@ export class Leadership {
     return partitions
   }
 
-  /**
-   * The partitions that this node leads now. It is the same array until a node becomes live or
-   * stops being live.
-   */
+  /** The partitions that this node leads now. The array is reused until liveness changes. */
   get led(): readonly LedPartition[] {
     const live = liveSeats(this.view)
     const isSame = live.every((isLive, seat) => isLive === this.liveThen[seat])
@@ -98,10 +95,7 @@ function othersIn(
   }
 }
 
-/**
- * The member that leads a partition, as this node sees it. If no replica is live, it is the first
- * one.
- */
+/** The member that leads a partition: its first live replica, or else its first replica. */
 export function leadingMember(view: ClusterView, partition: number): number {
   const { holders } = view.rowOf(partition)
   return holders.find((seat) => view.isLive(seat)) ?? holders[0]!

@@ -13,9 +13,9 @@ import {
 import { type Goal, GoalRows, hasSameTables, isSameBlockGoal } from './goal-rows'
 
 /**
- * The map after a change. All nodes compute the same one. A new placement alone moves nothing: a
- * partition keeps its replicas until a change has a new row for it. Only a new keyspace has its
- * replicas immediately, since it has no data. Pure.
+ * Applies a change to the cluster map. All nodes compute the same result. A new placement alone
+ * moves nothing: a partition keeps its replicas until a change has a new row for it. Only a new
+ * keyspace gets its replicas immediately, since it has no data. Pure.
  *
  * @returns the same map if the change was made for another epoch.
  * @throws RangeError for a change that is invalid for every map.
@@ -76,10 +76,10 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
 const SKIPPED_EPOCHS = 100_000
 
 /**
- * The map after a change that removes lost voters, and that one node makes alone. The lost voters
- * may have gone on changing the map, and clients may have seen that. So the new map skips epochs,
- * and is newer than any of theirs. A watch's cursor may be from one of those maps: the nodes leave
- * after all of them, and their factors count as unknown. Pure.
+ * Applies a change that removes lost voters, and that one node makes alone. The lost voters may
+ * have gone on changing the map, and clients may have seen those maps. So the new map skips epochs
+ * to be newer than any of them. A watch's cursor may come from such a map, so the removals and
+ * `factorEpoch` also get the new epoch. Pure.
  */
 export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap {
   const next = applyChange(map, change)
@@ -103,7 +103,7 @@ function goalAfter(map: ClusterMap, change: MapChange): Goal {
   }
 }
 
-/** Whether a change gives a row another factor or scheme. A move that only plans one does not. */
+/** Whether a change gives a partition another factor or scheme now, and not just in a move. */
 function changesFactor(map: ClusterMap, { rows = [] }: MapChange): boolean {
   let placed: GoalRows | undefined
   const placedRow = (partition: number): ReplicaRow => {
@@ -116,7 +116,7 @@ function changesFactor(map: ClusterMap, { rows = [] }: MapChange): boolean {
   })
 }
 
-/** The present rows of the keyspaces that stay, as far as they may differ from a new goal. */
+/** The present rows of the remaining keyspaces, wherever they may differ from a new goal. */
 function keptRows(map: ClusterMap, target: Goal, goal: GoalRows): Map<number, ReplicaRow> {
   const placed = new GoalRows(map, map.seats)
   const hasNewTables = !hasSameTables(map, target)

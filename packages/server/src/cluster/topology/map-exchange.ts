@@ -62,8 +62,8 @@ export class MapExchange implements AuthorityOwner {
   }
 
   /**
-   * Whether a peer in another datacenter has moved on lately. While data moves its reports are
-   * always behind, and every node would send it the changes that are already on their way.
+   * Whether a peer in another datacenter has lately reached a new epoch. While data moves, its
+   * reports always lag, and every node would send it changes that are already on their way.
    */
   private isFollowing(peer: PeerLink, epoch: number): boolean {
     if (this.owner.view?.isRemote(peer.member) !== true) return false
@@ -91,10 +91,7 @@ export class MapExchange implements AuthorityOwner {
     this.lastReported.delete(peer)
   }
 
-  /**
-   * Handles a MAP_CHANGE message. @throws RangeError for a damaged one; CassioError when this node
-   * cannot use the map.
-   */
+  /** Handles MAP_CHANGE. @throws RangeError if damaged; CassioError for an unusable map. */
   onMapChange(body: Buffer): void {
     const update = decodeMapUpdate(body, this.owner.latest)
     if (update === undefined) return
@@ -110,7 +107,7 @@ export class MapExchange implements AuthorityOwner {
     if (map.epoch > (this.owner.latest?.epoch ?? 0)) this.owner.offer(map)
   }
 
-  /** The leader sends each change to all members immediately. `inform` replaces lost messages. */
+  /** The leader sends each change to all members immediately. `inform` makes up for losses. */
   private spread(epoch: number, map: ClusterMap): void {
     for (const message of this.history.since(epoch, map)) {
       for (const peer of this.owner.peers) {

@@ -5,7 +5,7 @@ import type { ClusterView } from './cluster-view'
 export const CHANGING_FORMAT = 2
 /** The format of maps with users or a TLS mode. */
 export const ACCESS_FORMAT = 3
-/** The format that this release announces. Format 4 needs no announcement but a feature level. */
+/** The format that this release announces. Format 4 is gated by a feature level instead. */
 export const MAP_FORMAT = ACCESS_FORMAT
 
 /**

@@ -21,8 +21,8 @@ export interface MapStoreOwner {
 
 /**
  * This node's cluster map. A new map is written to disk before it is used, and only newer maps
- * replace it. Its feature level goes into the manifest first. A member has done that when it was
- * asked, but a founder or a joiner has not.
+ * replace it. The map's feature level is written to the store's manifest first. Members did that
+ * when the level rose, but a node that founds or joins a cluster has not.
  */
 export class MapStore {
   /** The map in use. */
@@ -43,7 +43,7 @@ export class MapStore {
     const bytes = await readRecord(this.disk, this.path)
     if (bytes === undefined) return undefined
     const map = decodeClusterMap(bytes)
-    // The manifest may have been restored from a copy.
+    // The manifest may have been restored from an older copy, with a lower level.
     await this.owner.storeLevel(featureLevelOf(map))
     return map
   }

@@ -18,7 +18,7 @@ const CHANGES_MAX = 64
 const BYTES_MAX = 1024 * 1024
 
 /**
- * Returns the rows that the maps after `fromEpoch`, up to `toEpoch`, have given to partitions.
+ * Returns the changes of partitions' replicas in the maps after `fromEpoch`, up to `toEpoch`.
  * Undefined if this node does not have all changes between these maps.
  */
 export type RowHistory = (fromEpoch: number, toEpoch: number) => MapChange['rows']
@@ -79,8 +79,8 @@ export class MapUpdates {
 }
 
 /**
- * Decodes the body of a MAP_CHANGE message. @returns the newer map, and the change if the body
- * contains one; undefined if the change does not fit the known map.
+ * Decodes the body of a MAP_CHANGE message.
+ * @returns the new map, and the change if there is one; undefined if that does not fit `known`.
  * @throws RangeError for a damaged body.
  */
 export function decodeMapUpdate(

@@ -44,7 +44,7 @@ export interface MembershipOwner {
   onPeerLost(peer: PeerLink): void
   /** The peer is connected. */
   onPeerFound(peer: PeerLink, welcome: Welcome): void
-  /** A member of a cluster has called this node, which has no cluster map. */
+  /** A member of a cluster has dialled this node, which has no cluster map. */
   onCalled(address: string): void
   onFatal(error: CassioError): void
   /** Returns a node's gossip state. */
@@ -52,8 +52,15 @@ export interface MembershipOwner {
 }
 
 /**
- * Holds the links to all other members, checks who is at their ends, and keeps the cluster map. The
- * first map comes from `Founding` or from a join, later ones from `MapExchange`.
+ * Holds the links to all other members, checks each peer's identity, and keeps the cluster map. The
+ * parts of this folder:
+ *
+ * - `Founding` forms a new cluster, and `Joining` joins an existing one; either gives the first
+ *   map;
+ * - `Authority` decides on later maps by Raft, and `MapExchange` sends them to all members;
+ * - `MapStore` makes each map durable before it is used;
+ * - `ClusterView` is the map in use: the replicas of each partition, and the link to each member;
+ * - `FeatureGate` says which features all members support.
  */
 export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwner, FoundingOwner {
   view: ClusterView | undefined
@@ -66,7 +73,6 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   private readonly complaints = new Map<PeerLink, string>()
   /** Callers of `reach`. */
   private readonly waiting = new Set<(map: ClusterMap) => void>()
-  /** Decides on later maps and sends them to the members. */
   readonly changes: MapExchange
   private lonelyBeats = 0
   private isDialling = false
@@ -166,10 +172,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     return this.mapStore.latest
   }
 
-  /**
-   * Reads the map on disk. Call it before the node listens: without its map, a member would answer
-   * peers like an empty founder.
-   */
+  /** Reads the map on disk. Call it before listening, or a member would look like a new node. */
   readStored(): Promise<ClusterMap | undefined> {
     return this.mapStore.read()
   }
@@ -179,8 +182,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     if (stored !== undefined) this.mapStore.use(stored)
     await this.changes.authority.open()
     this.isDialling = true
-    // This must come after `authority.open`, or it would overwrite what this voter has committed
-    // since.
+    // This must follow `authority.open`, or `found` would overwrite this voter's Raft state.
     if (this.view !== undefined) this.changes.authority.found(this.view.map)
     if (this.view === undefined && this.settings.members.length > 0) this.founding.guard.start()
     for (const peer of this.peers) peer.start()
@@ -217,10 +219,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     for (const peer of this.peers) peer.close()
   }
 
-  /**
-   * Checks a peer that dials this node. @throws CassioError if it is not a member. The message
-   * tells it why.
-   */
+  /** Checks a peer that dials this node. @throws CassioError, which tells a non-member why. */
   admit(hello: Hello): void {
     const { nodeId, address, clusterId, founding, epoch = 0 } = hello
     const who = { nodeId: nodeId!, address: address!, clusterId: clusterId!, epoch }
@@ -232,8 +231,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     checkVersion(this.view?.map, address!, hello)
     refuseOldCopy(hello, this.owner.heardOf(nodeId!))
     if (clusterId !== '' && this.latest === undefined) this.onCalled(address!)
-    // The settings of a founding member matter only until it has a map. Its options may change
-    // later.
+    // The founding settings matter only until a node has a map. They may change later.
     if (clusterId === '' && founding !== this.foundingText && this.view === undefined) {
       throw new CassioError(
         'CASSIO_FOUNDING_MISMATCH',
@@ -249,8 +247,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   }
 
   /**
-   * Ends the connection of a node that was removed while its map was old. No member dials it any
-   * more, so nothing else tells it of its removal.
+   * Refuses a connected node that has been removed, but whose map does not say so yet. No member
+   * dials it any more, so it would not learn of its removal otherwise.
    * @throws CassioError CASSIO_REFUSED.
    */
   refuseRemoved(nodeId: string): void {
@@ -261,8 +259,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   private onCalled(address: string): void {
     const { members, join } = this.settings
     if (members.length === 0) return
-    // If the caller is a founding member, its answer to this node's own call gives a more exact
-    // reason.
+    // For a founding member, this node's own link to it will log a more exact reason.
     if (
       this.founding.guard.caller === undefined &&
       join.length === 0 &&
@@ -294,10 +291,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.owner.onPeerFound(peer, welcome)
   }
 
-  /**
-   * @throws CassioError if the peer is not a member. Its id decides which member it is, not the
-   * address that was dialled.
-   */
+  /** @throws CassioError if the peer is not a member, by its node id and not by its address. */
   private judgeAnswer(peer: PeerLink, { nodeId, clusterId, epoch }: Welcome): void {
     checkVersion(this.view?.map, peer.name, peer)
     checkMember(this.view?.map, this.own, { nodeId, address: peer.name, clusterId, epoch })
@@ -344,17 +338,14 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.changes.authority.tick()
     if (this.view === undefined) this.founding.tick()
     else this.lookForSeeds()
-    // A call to a closed port of this machine costs little. So a founder that starts there without
-    // its data learns of the cluster soon, and new clusters need not wait long.
+    // Dialling a closed local port is cheap, so it skips the back-off. A founder that restarts
+    // there without its data soon learns of the cluster, so `FoundingGuard` need not wait long.
     for (const peer of this.byAddress.values()) {
       if (this.view !== undefined && isClosedLocalPort(peer)) peer.hurry()
     }
   }
 
-  /**
-   * All members may have moved while this node was away. Then the addresses in its options may be
-   * newer.
-   */
+  /** Dials the configured addresses, in case all members have moved while this node was away. */
   private lookForSeeds(): void {
     const isLonely = this.byAddress.size > 0 && !this.peers.some((peer) => peer.open)
     this.lonelyBeats = isLonely ? this.lonelyBeats + 1 : 0

@@ -11,7 +11,7 @@ export interface NodeIdentity {
   readonly diskMark: DiskMark
 }
 
-/** The settings with which a node was founded. It refuses to start with others. */
+/** The settings with which a node was founded. It refuses to start with different ones. */
 export interface FoundingSettings {
   readonly address: string
   readonly members: readonly string[]
@@ -19,7 +19,7 @@ export interface FoundingSettings {
   readonly partitionBits: number
 }
 
-/** The datacentre and rack that a node was started with, unless it has left them out. */
+/** The datacenter and rack that a node was started with, if they were given. */
 export interface GivenPlace {
   readonly datacenter?: string | undefined
   readonly rack?: string | undefined
@@ -103,8 +103,8 @@ async function readGenerationFiles(disk: Disk, dataDirectory: string): Promise<n
 }
 
 /**
- * Once there is a cluster map, only the map determines the members, their addresses, and the number
- * of replicas.
+ * Refuses changed founding settings. Once there is a cluster map, only the map determines the
+ * members, their addresses, and the number of replicas.
  */
 function refuseOtherFounding(
   known: FoundingSettings,
@@ -137,8 +137,8 @@ function refuseOtherFounding(
 }
 
 /**
- * Once the cluster has a scheme, the names in the map are permanent. A node with other ones may
- * have been moved, or have the wrong disk, and its replicas would not be where the levels assume.
+ * Refuses another datacenter or rack once replicas are set by datacenter. Such a node may have been
+ * moved, or have the wrong disk, and its replicas would not be where quorums assume them.
  */
 function refuseOtherPlace(map: ClusterMap, nodeId: string, given: GivenPlace): void {
   const own = map.members.find(({ id }) => id === nodeId)
@@ -171,7 +171,6 @@ export interface FoundedNode extends FoundingSettings {
   readonly nodeId: string
   /** The ids of all members by address; undefined if the directory has no cluster map yet. */
   readonly memberIds: ReadonlyMap<string, string> | undefined
-  /** The cluster map in the directory. */
   readonly map: ClusterMap | undefined
 }
 

@@ -12,18 +12,18 @@ export interface PeerMethod<Call, Answer> {
   readonly method: ControlMethod
   readonly timeoutMs: number | ((call: Call) => number)
   /**
-   * Checks another node's call. The partitions in it have been checked before. Absent if the method
+   * Validates another node's call; `serve` has already checked its partitions. Absent if the method
    * checks its own parameters, so that its error can name the mistake.
    */
   readonly isCall?: (call: Fields) => boolean
   /** Checks another node's answer. Absent if the answer has no content. */
   readonly isAnswer?: (answer: unknown, call: Call) => boolean
-  /** Nodes of earlier releases are not asked. `answer` is used instead. */
+  /** Peers for which `isEarlier` is true lack this method. `answer` stands in for their reply. */
   readonly earlier?: {
     readonly isEarlier: (peer: PeerLink | undefined) => boolean
     readonly answer: Answer
   }
-  /** The method also serves callers that do not know the partition's latest replicas. */
+  /** True if the method also serves callers whose map has outdated replicas for the partition. */
   readonly anyEpoch?: boolean
 }
 
@@ -44,14 +44,14 @@ type Serve = (call: unknown) => Promise<unknown>
 type Methods = Readonly<Record<string, Serve>>
 
 /**
- * An interface between nodes. A table defines its methods once. The calls to another node
- * (`remote`) and the answers to other nodes (`answer`) are derived from it.
+ * A typed set of remote calls between nodes. One table defines the methods. The client side
+ * (`remote`) and the server side (`answer`, `serve`) are derived from it.
  *
- * Calls about partitions also need a guard against stale maps: `current` is this node as its own
- * peer, and `serve` answers only for partitions that this node holds.
+ * Calls about partitions also need a guard against stale maps: `current` adds that guard to the
+ * local implementation, and `serve` answers only for partitions that this node holds.
  */
 export class PeerInterface<Peer extends object> {
-  /** By the names in messages. */
+  /** From a method's name in messages to its name in `Peer`. */
   private readonly names = new Map<string, string>()
   private readonly Remote: new (
     calls: Pick<PeerCalls, 'call'>,
@@ -100,14 +100,14 @@ export class PeerInterface<Peer extends object> {
     this.Current = Current as unknown as typeof this.Current
   }
 
-  /** Another node. Its answers are checked. @param peer undefined if it cannot be reached. */
+  /** Returns a stub that calls `peer` and checks its answers. Without a peer, calls fail. */
   remote(calls: Pick<PeerCalls, 'call'>, peer: PeerLink | undefined): Peer {
     return new this.Remote(calls, peer)
   }
 
   /**
-   * This node as its own peer. Like another node, it refuses to continue when the replicas of a
-   * partition have changed since the caller's epoch.
+   * Wraps the local implementation, so that a call fails with CASSIO_STALE_MAP if the replicas of
+   * its partitions have changed since the caller's epoch.
    */
   current(own: Peer, view: () => ClusterView | undefined): Peer {
     return new this.Current(own, view)
@@ -130,7 +130,7 @@ export class PeerInterface<Peer extends object> {
 
   /**
    * Like `answer`, for a call about partitions.
-   * @param holds Whether this node holds a partition, or is written to for it.
+   * @param holds Whether this node holds a partition, or receives its writes during a move.
    * @returns undefined if the method does not belong to this interface.
    * @throws CassioError CASSIO_INVALID, and the errors of `own`.
    */
@@ -185,7 +185,7 @@ export function staleMapError(
   epoch: number,
   partition: number,
 ): CassioError | undefined {
-  // The last blocks vanish when their keyspaces are purged.
+  // `versions` shrinks when the keyspaces with the highest numbers are purged.
   const version = map.versions[partition] ?? (map.keyspacesCreated === undefined ? 0 : map.epoch)
   if (!(version > epoch)) return undefined
   const message = `partition ${partition} has other replicas since epoch ${version}`

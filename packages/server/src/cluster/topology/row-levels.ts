@@ -8,9 +8,9 @@ import {
 import { type ClusterView, quorumOf, type Row } from './cluster-view'
 
 /**
- * Compares consistency levels on one row, and groups its replicas by datacenter. With datacenters,
- * numbers do not say which level is the stronger one: THREE asks more replicas than QUORUM, but may
- * ask none of the home's. Pure.
+ * Compares consistency levels on one partition's replicas (a `Row`), and groups them by datacenter.
+ * With datacenters, counts do not say which level is stronger: THREE asks more replicas than
+ * QUORUM, but may ask none in the home, the datacenters that decide on QUORUM and Paxos. Pure.
  */
 
 /** Whether every set of replicas that meets `level` also meets `other`. */
@@ -31,21 +31,21 @@ export function isWeak(row: Row, level: ConsistencyCode): boolean {
   return !implies(row, level, LOCAL_QUORUM) && !implies(row, level, QUORUM)
 }
 
-/** The quorum that replaces a weak level. A request at LOCAL_ONE stays in its datacenter. */
+/** The quorum level to use instead of a weak level. LOCAL_ONE stays in its datacenter. */
 export function quorumAbove(level: ConsistencyCode): ConsistencyCode {
   const { QUORUM, LOCAL_ONE, LOCAL_QUORUM } = ConsistencyLevel
   return level === LOCAL_ONE ? LOCAL_QUORUM : QUORUM
 }
 
-/** Whether a level counts only replicas outside the home, which get no undecided cells. */
+/** Whether a level counts only replicas outside the home, which see no undecided Paxos cells. */
 export function avoidsHome(row: Row, level: ConsistencyCode): boolean {
   const home = quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas
   return (quorumOf(row, level).present.replicas & home) === 0
 }
 
 /**
- * Whether a read may return the value that a transaction is about to replace. It may below a
- * quorum, and outside the home, where most keys show no lock anyway.
+ * Whether a read may ignore a transaction's lock, and return the value from before. It may at a
+ * weak level, and outside the home, where most keys show no lock anyway.
  */
 export function mayPassLocks(row: Row, level: ConsistencyCode): boolean {
   return isWeak(row, level) || (row.scheme !== undefined && avoidsHome(row, level))
@@ -65,7 +65,7 @@ export interface RemoteReplicas {
 
 const REMOTE_REPLICAS = new WeakMap<Row, RemoteReplicas>()
 
-/** Call it only if the view has datacenters. Their names are permanent from then on. */
+/** Call it only if `view.hasDatacenters`. Their names are then permanent, so it can cache. */
 export function remoteReplicasOf(view: ClusterView, row: Row): RemoteReplicas {
   const known = REMOTE_REPLICAS.get(row)
   if (known !== undefined) return known
@@ -80,7 +80,7 @@ export function remoteReplicasOf(view: ClusterView, row: Row): RemoteReplicas {
   return found
 }
 
-/** The seats of some replicas of a row. */
+/** Converts a bit mask over `Row.targets` to the seats of these replicas. */
 export function seatsAmong({ targets }: Row, replicas: number): number[] {
   return targets.filter((_, replica) => ((replicas >>> replica) & 1) === 1)
 }

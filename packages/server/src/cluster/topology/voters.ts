@@ -1,6 +1,6 @@
 import type { ClusterMap, ClusterMember, Scheme } from '@cassiopeia/protocol'
 
-/** The first voters of a cluster. All founding members compute the same ones. */
+/** The first voters (the Raft group) of a cluster. All founding members compute the same ones. */
 export function foundingVoters(map: ClusterMap): string[] {
   return chooseVoters(
     map.members,
@@ -49,10 +49,10 @@ interface Location {
 }
 
 /**
- * Divides the votes among the datacentres, as evenly as their members allow. Among three or more,
- * none gets a majority, so the voters outlive any one. Of two, one must have it, and that is the
- * home. If the members do not allow this, there are fewer voters. A datacentre without data counts
- * like any other, so that one small node in a third location breaks ties.
+ * Divides the voters among the datacenters, as evenly as their members allow. With three or more
+ * datacenters, none gets a majority, so Raft survives the loss of any one. With two, the home gets
+ * the majority. If the members do not allow this, there are fewer voters. A datacenter without data
+ * counts like any other, so that one small node in a third location breaks ties.
  */
 function votesByDatacenter(
   members: readonly ClusterMember[],
@@ -65,7 +65,7 @@ function votesByDatacenter(
     const role = part === undefined ? 0 : part.isHome ? 2 : 1
     return { candidates, role, voters: candidates.filter(({ id }) => present.includes(id)).length }
   })
-  // The first ones get the votes that are left over.
+  // The first datacenters get the spare votes: the home, then those with data.
   ranked.sort((a, b) => b.role - a.role || b.voters - a.voters)
   for (let count = voterCount(members.length); ; count -= 2) {
     const locations = ranked.map(({ candidates }): Location => ({ candidates, votes: 0 }))

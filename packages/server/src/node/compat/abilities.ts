@@ -2,9 +2,9 @@ import { DATA_TYPE_BYTES_MAX, type Welcome } from '@cassiopeia/protocol'
 import { MAP_FORMAT } from '../../cluster/topology/map-format'
 
 /**
- * The abilities that this release has, and earlier ones lack. Nodes announce them in WELCOME, and
- * send no node a request that it does not know. Feature level 1 implies all of these, and later
- * abilities get a level instead of a field.
+ * The abilities that this release has, and earlier ones lack. Nodes announce them in the handshake
+ * (WELCOME), so that no node gets a request that it does not know. Feature level 1 implies all of
+ * these, and later abilities get a level instead of a field.
  */
 export const ABILITIES = Object.freeze({
   mapFormat: MAP_FORMAT,

@@ -2,9 +2,9 @@ import { PlacementTable } from '@cassiopeia/placement'
 import type { ClusterMap } from '@cassiopeia/protocol'
 
 /**
- * The cluster as a client of an earlier release must see it: keyspace 0 in one datacenter. Such a
- * client sends requests to every member that it knows, so the other members are left out. A
- * datacenter without replicas of keyspace 0 passes its clients on to the home.
+ * The cluster map for a client of an earlier release: only the default keyspace in one datacenter.
+ * Such a client sends requests to every member that it knows, so the other members are left out. If
+ * this datacenter has no replicas of that keyspace, the client gets a home datacenter instead.
  */
 export function localMap(map: ClusterMap, ownDatacenter: string): ClusterMap {
   const { scheme, tables } = map
@@ -22,7 +22,7 @@ export function localMap(map: ClusterMap, ownDatacenter: string): ClusterMap {
   }
 }
 
-/** The encoded table with only the first `factor` slots of each partition. */
+/** The encoded table with only the first `factor` replicas of each partition. */
 function narrowed(placement: Buffer, factor: number): Buffer {
   const table = PlacementTable.fromBytes(placement)
   if (table.replicationFactor <= factor) return placement

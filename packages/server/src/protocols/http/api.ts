@@ -18,12 +18,9 @@ import { nameOf, type Route } from './exchange/route'
 import { checkHeaders } from './framing'
 import { Router } from './router'
 
-/**
- * How many requests of one connection may wait for their answers. Browsers and proxies send one at
- * a time.
- */
+/** How many requests of one connection may wait. Browsers and proxies send one at a time. */
 const EXCHANGES_MAX = 64
-/** The paths whose requests wait for their turn at the `RequestGate`. All have `timeout`. */
+/** The paths whose requests queue at the `RequestGate`. All have the parameter `timeout`. */
 const GATED_PATHS: ReadonlySet<string> = new Set([
   '/v1/keys/{key...}',
   '/v1/counters/{key...}',
@@ -80,7 +77,7 @@ export class Api {
       const name = this.names.get(route)!
       const need = needOfRoute(name)
       if (need !== 'anyone' || isChange) checkOrigin(request.headers)
-      // Also without a login: requests may queue behind a wrong password, which takes a second.
+      // Checked before the login: requests may queue behind a wrong password, which takes a second.
       checkWaiting(session)
       if (need !== 'anyone') {
         if (!this.gate.isOpen) await this.passGate(exchange)
@@ -90,7 +87,7 @@ export class Api {
         }
         const login = this.logins.require(exchange)
         exchange.actAs(login instanceof Login ? login : await login, name)
-        // Only now, so that unknown callers cannot fill the collector or use up the node's spans.
+        // Tracing begins after the login, so that unknown callers cannot flood it with spans.
         const { tracing } = this.node.transport
         if (tracing !== undefined) trace(exchange, route, tracing)
         checkLimits(exchange)
@@ -141,7 +138,7 @@ export class Api {
   }
 
   /**
-   * @returns how much of the request's time is left.
+   * Waits at the coordinator's `RequestGate`. @returns how much of the timeout is left.
    * @throws CassioError CASSIO_OVERLOADED, CASSIO_TIMEOUT
    */
   private async untilTurn(timeoutMs = this.node.settings.respTimeoutMs): Promise<number> {
@@ -176,7 +173,7 @@ export class Api {
   }
 }
 
-/** Begins the span of a request with a sampled `traceparent`. It has the route, not the path. */
+/** Begins a span if the request has a sampled `traceparent`. It names the route, not the key. */
 function trace(exchange: Exchange, { path }: Route, tracing: Tracing): void {
   const traceparent = exchange.header('traceparent')
   if (traceparent === undefined) return
@@ -201,7 +198,7 @@ function checkWaiting({ exchanges }: HttpSession): void {
   throw new CassioError('CASSIO_OVERLOADED', message)
 }
 
-/** Counts the request and its connection for the caller's user. @throws CassioError. */
+/** Counts the request and its connection against the user's limits. @throws CassioError. */
 function checkLimits({ session, login }: Exchange): void {
   session.slot.assign(login)
   const refusal = login.quota?.admitRequest(login)

@@ -3,8 +3,8 @@ import { INVALID } from './exchange/parameters'
 import { HttpProblem } from './exchange/problem'
 
 /**
- * Checks the rules of HTTP that Node.js's parser does not enforce. For example, a part of a body,
- * or a compressed one, must not be stored as if it were the value that the client means. Pure.
+ * Checks the rules of HTTP that Node.js's parser does not enforce. For example, a partial or
+ * compressed body must not be stored as if it were the value that the client means. Pure.
  *
  * @throws HttpProblem 400, 415, 417, 501.
  * @see RFC 9112, sections 3.2 and 6.1; RFC 9110, sections 8.4, 10.1.1 and 14.5

@@ -36,9 +36,9 @@ export function isHealthPath(path: string): boolean {
 }
 
 /**
- * Answers `GET /live` and `GET /ready`, for supervisors and load balancers. Any answer to the first
- * one means that the process is alive. The second one says whether the node serves requests.
- * Everyone may ask, so the answers contain no addresses, names or data. Pure.
+ * Answers `GET /live` and `GET /ready`, for supervisors and load balancers. Any answer to `/live`
+ * means that the process is alive; `/ready` says whether the node serves requests. Everyone may
+ * ask, so the answers contain no addresses, names or data. Pure.
  */
 export function answerOf(question: HttpQuestion, source: HealthSource): HttpAnswer {
   const { method, url = '', httpVersion, headers } = question

@@ -18,7 +18,7 @@ import { HttpProblem, PROBLEM_TYPE, problemDocument, tlsRequired } from './excha
 import { answerOf, type HealthSource, isHealthPath } from './health'
 import type { Http2Gateway, Http2Session } from './http2-gateway'
 
-/** Browsers and proxies send less than this. */
+/** The limit for a request's headers. Browsers and proxies send less than this. */
 const HEADER_BYTES_MAX = 16 * 1024
 /**
  * How many connections may be open that have sent no request for data. Probes and load balancers
@@ -27,20 +27,20 @@ const HEADER_BYTES_MAX = 16 * 1024
 const ANONYMOUS_MAX = 256
 
 /**
- * What all HTTP clients share. `HttpServer` parses and formats HTTP, `HttpSession` is one
- * connection, `Exchange` one request with its answer. `health.ts` answers probes, `Api` everything
- * else. HTTP requests never reach the parser for Redis commands, so a web page cannot hide commands
- * in the body of a request.
+ * Serves all HTTP clients. `HttpServer` parses and formats HTTP, `HttpSession` is one connection,
+ * and `Exchange` is one request with its answer. `health.ts` answers probes, and `Api` passes all
+ * other requests to their routes. HTTP requests never reach the parser for Redis commands, so a web
+ * page cannot hide commands in the body of a request.
  *
  * @see docs/guides/http.md
  */
 export class HttpGateway {
   private readonly server: HttpServer
   private readonly sessions = new Map<HttpStream, HttpSession>()
-  /** Connections of both versions that have not requested data yet, the oldest first. */
+  /** HTTP/1 and HTTP/2 connections that have not requested data yet, the oldest first. */
   private readonly anonymous = new Set<HttpSession | Http2Session>()
   private readonly anonymousOutput = new AnonymousOutput()
-  /** Sessions that are requests of HTTP/2. */
+  /** The sessions that each stand for a single HTTP/2 request, and not for a connection. */
   private readonly http2Requests = new Set<HttpSession>()
   private http2: Http2Gateway | undefined
   private api: Api | undefined
@@ -133,7 +133,7 @@ export class HttpGateway {
     return session
   }
 
-  /** @param sharedSlot That of the connection, for a request of HTTP/2. */
+  /** @param sharedSlot For an HTTP/2 request: the slot of its connection. */
   private serve(
     connection: Connection,
     askAdmission: () => boolean,
@@ -199,7 +199,6 @@ export class HttpGateway {
   }
 
   private openApi(): Api {
-    // Loads the routes and the libraries that they need.
     const { Api } = require('./api') as typeof import('./api')
     const { allRoutes } = require('./all-routes') as typeof import('./all-routes')
     return new Api(allRoutes(this.node, this.sql, this.redis), this.node, this.gate)

@@ -6,7 +6,7 @@ import type { NodeContext } from '../../services/keys/node-context'
 import type { AnonymousOutput, AnonymousReader } from './exchange/anonymous-output'
 import type { HttpSession } from './exchange/http-session'
 
-/** Corrosion's Rust client has one connection for all its subscriptions. */
+/** Requests per connection. Corrosion's Rust client puts all its subscriptions on one. */
 const STREAMS_MAX = 1_000
 /**
  * How many requests may be open that have not been admitted yet, for example while their passwords
@@ -25,8 +25,8 @@ export interface Http2Owner {
 }
 
 /**
- * The clients that speak HTTP/2. Each of their requests is served like a connection of HTTP/1.1
- * with one request, so it has the same checks and limits.
+ * Serves the clients that speak HTTP/2. Each of their requests is served like an HTTP/1.1
+ * connection with one request, so it has the same checks and limits.
  */
 export class Http2Gateway {
   readonly sessions = new Set<Http2Session>()
@@ -82,8 +82,8 @@ export class Http2Gateway {
 /**
  * One connection with HTTP/2. It counts as one client from its first request for data on.
  *
- * Each request counts its own unread answer. But output that was passed to the socket stays there
- * after its request was reset, so the connection counts that too.
+ * Each request counts its own unread answer against the output budget. But output that was passed
+ * to the socket stays there after its request was reset, so the connection counts that too.
  */
 export class Http2Session implements InboundConnection, OutputHolder, AnonymousReader {
   isClient = false
@@ -158,7 +158,7 @@ export class Http2Session implements InboundConnection, OutputHolder, AnonymousR
     this.trim()
   }
 
-  /** HTTP/2 cannot go on in one direction, because the client must acknowledge what it reads. */
+  /** HTTP/2 cannot work half-closed, because the client must acknowledge what it reads. */
   onEnd(): void {
     this.connection.destroy()
   }
@@ -174,7 +174,7 @@ export class Http2Session implements InboundConnection, OutputHolder, AnonymousR
     this.link.closed()
   }
 
-  /** The connection stays for now, so that its next requests are told to use TLS. */
+  /** Called when TLS becomes required. The connection stays, so its next requests learn that. */
   retire(): void {
     for (const request of this.requests) request.retire()
   }

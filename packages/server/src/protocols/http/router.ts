@@ -14,7 +14,6 @@ const METHODS: readonly Method[] = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELE
 /** Longer than the first line of any request. */
 const PARAMETER_LENGTH_MAX = 1024 * 1024
 
-/** Finds the route for a request. */
 export class Router {
   private readonly routes: Instance<HTTPVersion.V1> = createRouter({
     maxParamLength: PARAMETER_LENGTH_MAX,
@@ -29,7 +28,7 @@ export class Router {
     }
   }
 
-  /** Finds a route. A slash at the end, which many clients send, is ignored if no route has one. */
+  /** Finds a route. A trailing slash, which many clients send, is ignored if no route has one. */
   find(method: string, path: string): FoundRoute | undefined {
     const found = this.findExactly(method, path)
     if (found !== undefined || !path.endsWith('/')) return found
@@ -37,8 +36,7 @@ export class Router {
   }
 
   private findExactly(method: string, path: string): FoundRoute | undefined {
-    // The router would decode escaped bytes as text, and end the path at a #. Encoding both again
-    // prevents this.
+    // The router would decode escaped bytes as text, and cut the path at #. So both are escaped.
     const found = this.routes.find(
       method as HTTPMethod,
       path.replaceAll(/[%#]/g, encodeURIComponent),

@@ -10,13 +10,13 @@ import {
 } from '@cassiopeia/protocol'
 import type { Link } from '../../base/transport/link'
 
-/** A result of this size is always sent, because a refusal would need as much memory. */
+/** A result up to this size is always sent, because a refusal would need as much memory. */
 const SMALL_BYTES = 256
 /** The other side closes the connection if a frame is larger. */
 const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
 /**
- * Calls that may have changed something when they have a large result. The calls 'serial' and
- * 'transaction' return values only if they have changed nothing, except for items of collections.
+ * Calls that may have changed data even if their result is too large to send. The calls 'serial'
+ * and 'transaction' return values only if they changed nothing, except for items of collections.
  */
 const CHANGING: ReadonlySet<string> = new Set<ControlMethod>([
   ...(['resp', 'sql-write', 'sql-apply-schema', 'lease-take', 'lease-write'] as const),
@@ -60,7 +60,7 @@ function refusalOf(
     return new CassioError('CASSIO_VALUE_TOO_LARGE', message, { applied })
   }
   if (link.hasBudgetFor(bytes)) return undefined
-  // Callers repeat a call after CASSIO_OVERLOADED.
+  // Callers retry after CASSIO_OVERLOADED, so that code is only for calls that changed nothing.
   const code = applied === 'none' ? 'CASSIO_OVERLOADED' : 'CASSIO_FAILED'
   return new CassioError(code, 'too many answers are waiting to be read', { applied })
 }

@@ -16,8 +16,8 @@ const NODE_METHODS = new Set(['status', 'traffic', 'hot-keys', 'log-level', 'pro
 const UNREFUSED_METHODS = new Set(['map', 'lease-beat', 'lease-release', 'sql-unsubscribe'])
 
 /**
- * Whether a call is served above its user's rate. Without these calls a client would lose its
- * leases, its locks or its way to the nodes, or could not free what it holds.
+ * Whether a call is served even above its user's rate limit. Without these calls a client would
+ * lose its leases, its locks or its cluster map, or could not free what it holds.
  */
 export function isUnrefused(method: string, params: unknown): boolean {
   if (method !== 'serial') return UNREFUSED_METHODS.has(method)
@@ -26,8 +26,8 @@ export function isUnrefused(method: string, params: unknown): boolean {
 }
 
 /**
- * Passes a call, a GET or a PUT through `checkRequest`. Whether it is valid is checked later.
- * @param epoch That of the client's map, if it has one.
+ * Passes a call, a GET or a PUT through `checkRequest`. Its parameters are validated later.
+ * @param epoch The epoch of the client's map, if it has one.
  */
 export function guardCall(
   node: NodeContext,

@@ -6,8 +6,8 @@ import { isStamp } from '../../services/keys/serial-call'
 type Fields = Readonly<Record<string, unknown>>
 
 /**
- * Checks the names of atomic operations in a call. A name begins with a time that later stamps must
- * exceed, so it has the same limit as a stamp: see `Stamper.isTooFarForUser`.
+ * Checks the names (unique ids) of the atomic operations in a call. A name begins with a time that
+ * later stamps must exceed, so it is limited like a stamp: see `Stamper.isTooFarForUser`.
  * @throws CassioError CASSIO_STAMP_AHEAD
  */
 export function checkNames(

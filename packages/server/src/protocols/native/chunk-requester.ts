@@ -4,8 +4,8 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { NodeContext } from '../../services/keys/node-context'
 
 /**
- * The requester for a GET of a hidden key. If the key is a chunk of a file and the replicas do not
- * have it, the bucket is asked. So SDKs that know nothing of buckets read such files.
+ * Wraps the session for a GET of an internal key. If the key is a chunk of a file that the replicas
+ * lack, it is read from the S3 bucket. So even SDKs that know no buckets can read such files.
  */
 export function chunkRequester(
   session: Requester,

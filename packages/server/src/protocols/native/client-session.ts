@@ -71,18 +71,15 @@ import { decodedBytes } from './decoded-bytes'
 import { putWithStamp } from './given-stamps'
 import { refuseUnbegun, WaitingRequests } from './waiting-requests'
 
-/**
- * The longest time limit of a request, as in the client's options. A later deadline is reduced to
- * this.
- */
+/** The longest timeout, as in the client's options. Later deadlines are reduced to it. */
 const REQUEST_MS_MAX = 600_000
 /** The limit for control calls in flight on one connection. Each may hold a page of a scan. */
 const CALLS_MAX = 256
-/** The parameters of a call up to this size are not counted: `CALLS_MAX` bounds them. */
+/** A call up to this size is not charged to the memory budget: `CALLS_MAX` bounds such calls. */
 const SMALL_CALL_BYTES = 256
 /** A larger call may take milliseconds to decode, so a burst of them is spread over turns. */
 const SLOW_CALL_BYTES = 16 * 1024
-/** A call is copied out of a frame that is larger than this. */
+/** A call is copied out of a frame above this size, so that the frame can be freed. */
 const KEPT_FRAME_BYTES_MAX = 16 * 1024
 /**
  * `requests` packs each request's size and consistency level into one number. The level takes this
@@ -97,11 +94,11 @@ const NOTHING = Buffer.alloc(0)
 
 /**
  * A read-only node delays its refusal of writes until the client has been connected for this long.
- * By then the client knows other nodes.
+ * By then the client knows other nodes, to which it can send the write.
  */
 const DISCOVERY_MS = 100
 
-/** A request for whose answer there was no memory. */
+/** A request that must be served again, because there was no memory for its answer. */
 interface Postponed {
   readonly id: number
   readonly bytes: number
@@ -111,11 +108,11 @@ interface Postponed {
 
 /** One client's native connection. It decodes requests and encodes answers. */
 export class ClientSession implements LinkOwner, Requester {
-  /** The size of the requests in flight. */
+  /** The total size of the requests in flight. */
   private bytesInFlight = 0
   private readonly requests = new Map<number, number>()
   private calls = 0
-  /** Counts the decoded parameters of the calls in flight. */
+  /** Charges the decoded parameters of the calls in flight to the memory budget. */
   private readonly account: ClientAccount
   private postponed: Postponed[] = []
   /** The id of the postponed request that is being served again; -1 if there is none. */
@@ -126,7 +123,7 @@ export class ClientSession implements LinkOwner, Requester {
    */
   private lastDeadlineMs = 0
 
-  /** Whether the client knows data types. For other clients they are bytes. */
+  /** Whether the client knows Redis data types. Other clients get such values as plain bytes. */
   private readonly knowsDataTypes: boolean
   private readonly knowsOmitted: boolean
   /** Whether the client itself closes the connection when the node stops. */
@@ -195,10 +192,7 @@ export class ClientSession implements LinkOwner, Requester {
     this.onClosed(this)
   }
 
-  /**
-   * Serves postponed requests again, one after the other, as far as there is memory for their
-   * answers.
-   */
+  /** Serves postponed requests again, one by one, while there is memory for their answers. */
   onBudgetFreed(): void {
     while (this.servedAgain < 0) {
       const next = this.postponed[0]
@@ -274,7 +268,7 @@ export class ClientSession implements LinkOwner, Requester {
     return refusal !== undefined
   }
 
-  /** Lets a GET or PUT wait for its turn. Its key is checked only then. */
+  /** Queues a GET or PUT at the `RequestGate`. Its key is checked only when its turn comes. */
   private wait(type: number, buffer: Buffer, from: number, to: number): void {
     const id = readUint32(buffer, from + Request.id)
     if (!this.mayBegin(id, buffer, from + Request.deadline)) return
@@ -307,7 +301,7 @@ export class ClientSession implements LinkOwner, Requester {
     }
   }
 
-  /** @returns whether a GET or PUT of the key in these bytes passes. Otherwise it is refused. */
+  /** Checks a GET or PUT of the key in these bytes. @returns false if it has been refused. */
   private permits(
     use: 'read' | 'write',
     buffer: Buffer,
@@ -334,14 +328,14 @@ export class ClientSession implements LinkOwner, Requester {
     this.onFailed(id, error)
   }
 
-  /** Answers a GET that has found a large collection. */
+  /** Answers a GET that has found the header of a large collection, by reading its elements. */
   private async assemble(id: number, key: Buffer, header: FoundValue): Promise<void> {
     const { collections, watches } = this.node
     let found: FoundValue | undefined
     try {
       found = await collections.assemble(key, header, this.levelOf(id), this.lastDeadlineMs)
-      // An earlier SDK gets an error that says what to do. But its mirror would repeat the read for
-      // ever, and never be current. So the key must not be one that a mirror may follow.
+      // An older SDK gets an error if the collection is too large to send. But a mirror in that SDK
+      // would retry for ever, so there is no error for keys that a mirror may follow.
       const mayBeMirror = mayHaveMirrors(this) && watches.isFollowed(key)
       if (found && !this.knowsOmitted && !mayBeMirror) checkNotOmitted(found.kind, found.bytes)
     } catch (error) {
@@ -478,9 +472,9 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * With an old map, a client's request takes one more hop, but succeeds. The client must still
-   * learn once that the members have changed, or it would be stranded when the last node that it
-   * knows leaves.
+   * Whether to refuse a request so that its client fetches the map. An old map only costs one more
+   * hop. But the client must learn once of each change of members, or it would be stranded when the
+   * last node that it knows leaves.
    */
   private needsNewMap(epoch: number): boolean {
     const { membersEpoch } = this.node
@@ -496,7 +490,7 @@ export class ClientSession implements LinkOwner, Requester {
 
   /**
    * Gives a PUT without an expiry the time to live of its keyspace, as if the client had sent it.
-   * The flag for an absolute expiry, without an expiry, says "never".
+   * `ABSOLUTE_EXPIRY_FLAG` without an expiry means that the value must never expire.
    */
   private addDefaultTtl(cell: Buffer, at: number, keyLength: number): void {
     const flags = cellFlags(cell, at)
@@ -524,7 +518,7 @@ export class ClientSession implements LinkOwner, Requester {
     } else {
       this.open(id, body.length, 0)
       this.calls += 1
-      // A call may wait for long, and must not keep the other messages of a large frame.
+      // A call may wait for long, and must not keep the rest of a large frame in memory.
       const frameBytes = body.buffer.byteLength
       const isPart = frameBytes > KEPT_FRAME_BYTES_MAX && frameBytes > 2 * body.length
       void this.serveCall(id, isPart ? Buffer.from(body) : body)
@@ -572,7 +566,7 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * Counts a call's parameters, and its frame, which is kept with them.
+   * Charges a call's decoded parameters to the budget, and its body, which is kept with them.
    * @returns the bytes that it has taken.
    * @throws CassioError CASSIO_OVERLOADED
    */
@@ -642,7 +636,7 @@ export class ClientSession implements LinkOwner, Requester {
     this.link.holdInput(this.bytesInFlight > this.node.settings.connectionBytesMax)
   }
 
-  /** @returns whether the client is still connected. */
+  /** Ends a request's accounting. @returns whether the client is still connected. */
   private settle(id: number): boolean {
     const sizeAndLevel = this.requests.get(id)
     invariant(sizeAndLevel !== undefined, 'a request is answered once')
@@ -664,17 +658,14 @@ function clientFault(cell: Buffer, at: number): string | undefined {
   return kind < ValueKind.dataType ? undefined : storedKindFault(kind, cellValue(cell, at))
 }
 
-/** @throws CassioError CASSIO_VALUE_TOO_LARGE if an atomic operation has found too much. */
+/** For older clients: throws CASSIO_VALUE_TOO_LARGE if the value found was too large to send. */
 function withWholeValue(answer: unknown): unknown {
   const { found } = answer as SerialAnswer
   if (found !== undefined) checkNotOmitted(found.kind, found.bytes)
   return answer
 }
 
-/**
- * @returns whether a PUT's expiry is absolute. The flag that says so is removed, because it is
- * never stored.
- */
+/** Whether a PUT's expiry is absolute. Removes the flag that says so, which is never stored. */
 function takeAbsoluteFlag(buffer: Buffer, cellAt: number): boolean {
   const flags = cellFlags(buffer, cellAt)
   const isAbsolute = (flags & ABSOLUTE_EXPIRY_FLAG) !== 0 && (flags & CellFlag.expires) !== 0
@@ -682,10 +673,7 @@ function takeAbsoluteFlag(buffer: Buffer, cellAt: number): boolean {
   return isAbsolute
 }
 
-/**
- * Marks data types as bytes in a page of a scan, for clients that do not know data types. It
- * changes the page in place.
- */
+/** Relabels Redis data types as bytes in a scan page, in place, for clients that lack them. */
 function withKnownKinds(page: unknown): unknown {
   const { cells } = page as PackedScanPage | ScanPage
   for (const each of Buffer.isBuffer(cells) ? [cells] : cells)

@@ -15,7 +15,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { PlacedCell } from '../../replication/replica/local-replica'
 
-/** A write whose client has given the whole stamp, as a receipt, an entry or an error showed it. */
+/** A write whose client has given the whole stamp, as it saw it in an earlier answer. */
 export interface StampedWrite extends PlacedCell {
   readonly level: ConsistencyCode
   readonly deadlineMs: number
@@ -27,11 +27,11 @@ export interface StampedWrite extends PlacedCell {
  * Writes a cell whose stamp may already name a version of the key. The key is read first, because a
  * version must not change under its stamp. If the read finds a version with that stamp:
  *
- * - A write with the same content is a repeat. The read has made sure that the level is reached, so
- *   nothing is written.
- * - A write that wins by `reconcile` gets the next stamp.
+ * - A write with the same content is a repeat. The read has made sure that enough replicas have the
+ *   version, so nothing is written.
+ * - A write that wins the tie-break (`reconcile`) gets the next stamp.
  * - A write that loses is superseded, and is not sent: a store that keeps the version in a value
- *   file would take the write for a repeat (`reconcileStored`).
+ *   file would mistake the write for a repeat (`reconcileStored`).
  */
 export function putWithStamp(
   { reads, writes, shared }: Coordinator,
@@ -51,7 +51,7 @@ export function putWithStamp(
         return
       }
       if (isTied) stampJustAfter(cell, 0)
-      // The store may be in the middle of this read.
+      // Deferred, because the store may still be in the middle of this read.
       shared.ports.timers.soon(put)
     },
     onNotFound: () => shared.ports.timers.soon(put),

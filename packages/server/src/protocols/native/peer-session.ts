@@ -8,7 +8,6 @@ import type { ReplicaService } from '../../replication/replica/replica-service'
 import type { WriteRelay } from '../../replication/replica/write-relay'
 import { answerCall } from './answer-call'
 
-/** The parts of a node that answer its peers. */
 export interface PeerSessionParts {
   readonly replica: ReplicaService
   readonly relay: WriteRelay
@@ -27,10 +26,7 @@ export interface PeerSessionParts {
   }
 }
 
-/**
- * A connection that another node has dialled. It carries that node's requests and the answers to
- * them.
- */
+/** A connection that another node has dialled, with that node's requests and their answers. */
 export class PeerSession implements LinkOwner, GossipSender {
   readonly address: string
   readonly nodeId: string
@@ -83,7 +79,7 @@ export class PeerSession implements LinkOwner, GossipSender {
       else if (type === MessageType.CALL) this.onCall(body)
       else if (type === MessageType.MAP_CHANGE) membership.changes.onMapChange(body)
       else if (type === MessageType.RAFT) membership.changes.authority.onMessage(this.nodeId, body)
-      // Messages that only later releases know are ignored, and so is TRACE without a collector.
+      // Message types of later releases are ignored, and so is TRACE if tracing is off.
     } catch (error) {
       if (error instanceof CassioError) this.link.reject(error)
       else if (error instanceof RangeError) {

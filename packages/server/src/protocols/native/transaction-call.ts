@@ -13,13 +13,14 @@ import type { FoundKey, TransactionView } from '../../replication/transactions/t
 import { expiring, isStamp, isValue, type SerialCallOptions } from '../../services/keys/serial-call'
 
 const KEYS_MAX = 1_024
-/** Larger values, and large collections, are not sent back: the client reads them one by one. */
+/** Larger snapshots, and large collections, are not sent: the client reads the keys one by one. */
 const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * Serves a client's call 'transaction': changes keys if everything that the client has read is
- * still the same.
- * @param forwarder See `TransactionOptions`. It also gets the size of the keys and values.
+ * Serves a client's call 'transaction': applies the writes if everything that the client has read
+ * is still the same.
+ * @param forwarder Runs the call on another node, as `TransactionOptions.elsewhere`. It also gets
+ *   the size of the keys and values.
  * @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, and as
  *   `TransactionCoordinator.run`.
  */
@@ -61,7 +62,7 @@ export async function answerTransaction(
   return transactions.run(program, keys, deadlineMs, { elsewhere: pass })
 }
 
-/** SQL deletes several rows by writing marks, in nodes and in SDKs. Both use this call. */
+/** Flags a write as a deletion if it is the marker by which SQL deletes a row. */
 function asWrite(key: Buffer, value: StoredValue): StoredValue {
   return isDeletedRow(key, value) ? { ...value, isDeletion: true } : value
 }

@@ -26,7 +26,7 @@ const FAULTS = Object.freeze({
   ),
 })
 
-/** Answers a request that is not begun, without allocating anything. */
+/** Refuses a request that has not begun, without allocating anything. */
 export function refuseUnbegun(link: Link, id: number, why: keyof typeof FAULTS): void {
   if (link.closed) return
   const fault = FAULTS[why]
@@ -78,7 +78,7 @@ class WaitingRequest implements Waiter {
     return this.message.length
   }
 
-  /** If a repeated write were refused, its caller would never learn whether it was applied. */
+  /** True for a resent write: if it were refused, its caller would never learn the outcome. */
   get isPatient(): boolean {
     const { type, message } = this
     const hasCell = type === MessageType.PUT && message.length >= Request.rest + CELL_HEADER_BYTES

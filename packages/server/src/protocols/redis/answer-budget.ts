@@ -20,7 +20,7 @@ interface PostponedRead {
   readonly bytes: number
 }
 
-/** The size of parts of unfinished answers. */
+/** The memory taken by parts of answers that are not complete yet. */
 interface Gathering {
   /** Only requests with smaller numbers can need these parts. */
   readonly until: number
@@ -29,7 +29,7 @@ interface Gathering {
 
 /**
  * One connection's share of the memory that a node has for unread answers. If a value does not fit,
- * it is dropped. It is read again when it is the next one to send.
+ * it is dropped, and read again when its answer is the next to send.
  */
 export class AnswerBudget implements OutputHolder {
   /** Whether the client must read everything that is waiting before it gets more. */
@@ -57,7 +57,7 @@ export class AnswerBudget implements OutputHolder {
     return this.postponed.size > 0
   }
 
-  /** See `OutputShare.isOverdrawn`. */
+  /** Whether the node's budget for answers is exceeded. See `OutputShare.isOverdrawn`. */
   get isOverdrawn(): boolean {
     return this.share.isOverdrawn
   }

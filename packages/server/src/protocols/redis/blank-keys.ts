@@ -1,13 +1,13 @@
 /**
- * Guards the watched keys that are blank: they have neither a value nor a tombstone.
+ * Guards the WATCHed keys that are blank: they have neither a value nor a tombstone.
  *
  * EXEC compares versions. A blank key that is created and deleted is blank again once its tombstone
- * is purged; no other version ever returns. A tombstone stays for at least `repairLagMs`. So these
- * keys are read repeatedly, and two reads within half of that time show that no change lay between
- * them. The other half is for EXEC itself and for differences between clocks.
+ * is purged, so EXEC could miss the change; no other version ever returns. A tombstone stays for at
+ * least `repairLagMs`. So these keys are read repeatedly, and two reads within half of that time
+ * show that no change lay between them. The other half is for EXEC itself and for clock skew.
  *
- * `RereadKeys` bounds these reads. A connection whose reads it has ended still has that half of the
- * time for its EXEC, which answers null later.
+ * `RereadKeys` bounds these reads. If it stops a connection's reads, that connection still has half
+ * of `repairLagMs` for its EXEC. A later EXEC answers null.
  *
  * Rejected: to write a tombstone at WATCH, which must remain a read; and to refuse every late EXEC,
  * because a slow client would never succeed.
@@ -18,7 +18,10 @@ import { versionIn } from '../../services/keys/key-operation'
 
 export const BLANK_VERSION = versionIn({ value: undefined, changed: NO_STAMP })
 
-/** Half of the default lag. With a shorter gap, ordinary delays would make EXEC fail. */
+/**
+ * The gap allowed between two reads is at least this: half of the default `repairLagMs`. With less,
+ * ordinary delays would make EXEC fail.
+ */
 const GAP_MS_MIN = 5_000
 /** A key is read this many times within the gap, so that some reads may fail. */
 const READS_PER_GAP = 4
@@ -27,8 +30,8 @@ const READS_PER_GAP = 4
 export const REREAD_KEYS_MAX = 10_000
 
 /**
- * Counts the keys that a node reads repeatedly. One connection may have half of them. The oldest
- * watchers give way to new ones, because those that have been forgotten never send an EXEC. Pure.
+ * Counts the keys that a node reads repeatedly. One connection may have half of the limit. The
+ * oldest watchers give way to new ones, because an abandoned WATCH never gets its EXEC. Pure.
  */
 export class RereadKeys {
   /** How many keys each watcher has, the oldest first. */
@@ -64,7 +67,7 @@ export interface BlankKeyParts {
 }
 
 export class BlankKeys {
-  /** When the last read began that found each key blank, by the key's bytes as a latin1 string. */
+  /** By key, as a latin1 string: the start of the last read that found the key blank. */
   private readonly readMs = new KeyMap<number>()
   private readonly gapMsMax: number
   private timer: Timer

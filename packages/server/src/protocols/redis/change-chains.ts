@@ -7,15 +7,15 @@ import type { RequestReader } from './protocol/request-reader'
 import type { RespSession } from './resp-session'
 
 /**
- * The commands of a pipeline that change the same key form a chain. A chain is one atomic operation
- * (`KeyService.updateInOrder`), so its commands share a round and a sync:
+ * Batches the commands of a Redis pipeline that change the same key into a chain. A chain is one
+ * atomic operation (`KeyService.updateInOrder`), so its commands share a Paxos round and a sync:
  *
- * 1. A chain is open while its connection begins the requests that have arrived. A command joins
+ * 1. A chain is open while its connection starts the requests that have arrived. A command joins
  *    the open chain of its key, unless that would hide a change from a watch or a blocked client.
  *    All other requests for that key wait, as `ReplyOrder` says.
- * 2. Then the chain starts, on this node or on the one that changes contended keys.
+ * 2. Then the chain runs, on this node, or on the node to which a contended key is forwarded.
  * 3. The operation may end early, because of its time or the size of its replies. The rest of the
- *    chain starts when all earlier answers are written and the client reads them.
+ *    chain runs when all earlier answers are written and the client reads them.
  * 4. If the operation fails, all commands that have no answer yet fail with it.
  *
  * A connection never has two operations on one key in progress. So its commands keep their order
@@ -23,7 +23,7 @@ import type { RespSession } from './resp-session'
  * queue lets an operation overtake one that waits for a lock, a later ballot or memory.
  */
 
-/** These commands remove elements, like pops, but do not have `mayBeIdle`. */
+/** Commands that remove elements, but lack the flag `mayBeIdle` by which pops are recognised. */
 const STREAM_REMOVALS: ReadonlySet<string> = new Set(['xdel', 'xtrim'])
 
 interface Link {
@@ -42,7 +42,6 @@ export interface Chain {
   bytes: number
 }
 
-/** The chains of one connection. See the top of this file. */
 export class ChangeChains {
   private readonly open: Chain[] = []
   /** Chains whose operation has ended early. */
@@ -84,10 +83,7 @@ export class ChangeChains {
     for (const { length } of args) chain.bytes += length
   }
 
-  /**
-   * Starts the open chains, and the rest of one that has ended early. Call it before the event
-   * ends.
-   */
+  /** Starts the open chains, and resumes one that ended early. Call it before the event ends. */
   start(): void {
     const { open, cut } = this
     if (open.length > 0) for (const chain of open.splice(0)) this.run(chain)
@@ -110,7 +106,7 @@ export class ChangeChains {
 
   private mayJoin({ key, bytes }: Chain, { name, update }: CommandSpec): boolean {
     const { chainBytesMax, keyService, waiters } = this.session.gateway
-    // A chain stores only its last value, so it would have one event for all its commands.
+    // A chain stores only its last value, so a watch would get one event for all its commands.
     if (bytes >= chainBytesMax || keyService.isFollowed(key)) return false
     // A command must not remove an element for which a blocked client has waited.
     const mayRemove = update!.mayBeIdle === true || STREAM_REMOVALS.has(name)

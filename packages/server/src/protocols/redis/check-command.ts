@@ -18,8 +18,8 @@ const CHANNELS = 'access one of the channels used as arguments'
 
 /**
  * Passes a command through `checkRequest`. Commands of clients, of transactions and of scripts all
- * come here, except for those of `KeyRequests`.
- * @param args The result of `withWholeKeys`.
+ * come here, except for those that `KeyRequests` serves itself.
+ * @param args With the keyspace's prefix on all keys: the result of `withWholeKeys`.
  */
 export function guardCommand(
   { gateway: { node }, login, isForwarded }: Pick<Caller, 'gateway' | 'login' | 'isForwarded'>,
@@ -27,7 +27,7 @@ export function guardCommand(
   args: readonly Buffer[],
   keyspace: ClientKeyspace,
 ): void {
-  // A read-only node carries out the writes that another node has accepted.
+  // A forwarded write counts as a read, so that even a read-only node carries it out.
   const use = isForwarded === true ? 'read' : useOf(spec)
   // FLUSHALL is about all keyspaces, so it also works if the client's own has been dropped.
   const checked = spec.name === 'flushall' ? node.keyspace : keyspace

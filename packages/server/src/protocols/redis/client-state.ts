@@ -12,7 +12,7 @@ import type { WatchedKeys } from './watched-keys'
 export class ClientState {
   version: RespVersion = 2
   keyspace: ClientKeyspace
-  /** The level of its requests: the one that it has chosen, or else that of its keyspace. */
+  /** The consistency level that the client has chosen, or else that of its keyspace. */
   level: ConsistencyCode
   /** Set by `CLIENT SETNAME`; `library` is set by `CLIENT SETINFO`. */
   name = ''
@@ -33,7 +33,7 @@ export class ClientState {
   lastCommand = 'NULL'
   private chosenLevel: ConsistencyCode | undefined
 
-  /** @param account Counts the memory of its transaction, subscriptions and blocked command. */
+  /** @param account Counts the memory of the client's MULTI, subscriptions and blocked command. */
   constructor(
     readonly account: ClientAccount,
     private readonly firstKeyspace: ClientKeyspace,
@@ -47,7 +47,7 @@ export class ClientState {
     return subscribed === undefined ? 0 : subscribed.channels.size + subscribed.patterns.size
   }
 
-  /** Also call it before each request in a keyspace, whose level may have changed. */
+  /** Selects a keyspace. Also call it before each request: the keyspace's level may change. */
   select(keyspace: ClientKeyspace): void {
     this.keyspace = keyspace
     this.level = this.levelIn(keyspace)

@@ -12,18 +12,18 @@ import type { PlanContext } from './resp-gateway'
 import type { RespSession } from './resp-session'
 import type { Subcommands } from './subcommands'
 
-/** The hash of requests that need not wait for others. It equals no hash, not even itself. */
+/** The key hash of requests that need not wait for others. NaN equals no hash, not even itself. */
 export const NO_KEY = Number.NaN
 
 /** The client for which a command runs. It may be connected to another node. */
 export interface Caller extends Pick<RespSession, 'gateway' | 'version' | 'login'> {
-  /** Set if the client is another node's. */
+  /** Set if the client is connected to another node. */
   readonly isForwarded?: boolean
-  /** The client's level, unless the client is another node's. */
+  /** The client's consistency level. Absent for a forwarded command. */
   readonly level?: ConsistencyCode
-  /** Its keyspace, likewise. */
+  /** The client's keyspace. Absent for a forwarded command. */
   readonly keyspace?: { readonly id: number }
-  /** Counts the subscribers of a channel at the client's node, if that is another one. */
+  /** For a forwarded command: counts a channel's subscribers on the client's node. */
   readonly subscribersOf?: (channel: Buffer) => number
 }
 
@@ -75,22 +75,16 @@ export interface CommandSpec {
   readonly arity: number
   /** Redis' flags: 'readonly', 'write', 'fast', 'no_auth' and others. */
   readonly flags: readonly string[]
-  /**
-   * The positions of keys as `COMMAND` shows them. In `last`, -1 means the last argument. Default:
-   * no keys.
-   */
+  /** The positions of keys, as `COMMAND` shows them. A `last` of -1 is the last argument. */
   readonly keys?: { readonly first: number; readonly last: number; readonly step: number }
-  /**
-   * Finds the keys among the arguments, for commands for which `keys` does not describe all of
-   * them.
-   */
+  /** Finds the keys among the arguments, if `keys` does not describe all of them. */
   readonly keysIn?: (args: readonly Buffer[]) => readonly Buffer[]
   /** For commands that read keys whose names they compute: the prefixes of these keys. */
   readonly prefixesIn?: (args: readonly Buffer[]) => readonly Buffer[]
   /**
-   * Set if a command needs more than whole keys to work in a keyspace: see `whole-keys.ts`. The
-   * result must say everything, because it may run later or on another node.
-   * @param args Their keys are whole already.
+   * Rewrites the arguments for a keyspace, if prefixing the keys is not enough (`whole-keys.ts`).
+   * The result must be self-contained, because the command may run later or on another node.
+   * @param args Their keys have the keyspace's prefix already.
    */
   readonly withKeyspace?: (keyspace: ClientKeyspace, args: Buffer[]) => Buffer[]
   /**
@@ -147,7 +141,7 @@ export interface CommandSpec {
   readonly update?: Pick<UpdateOptions, 'mayBeIdle'> | undefined
   /**
    * @param args The arguments without the name. The command may keep and change the array.
-   * @param keyspace For commands on all keys, if a script has selected another than its client.
+   * @param keyspace For commands on all keys, if a script has selected a different keyspace.
    * @throws ReplyError, CassioError
    */
   run(session: RespSession, args: Buffer[], keyspace?: ClientKeyspace): Reply | Promise<Reply>
@@ -167,14 +161,14 @@ export class Command {
   constructor(readonly spec: CommandSpec) {
     const { keysIn, alone, isTransaction, multiKey } = spec
     if (keysIn === undefined) return
-    // `hashOf` and `Transaction` do not look for such keys.
+    // `hashOf` and `Transaction` do not call `keysIn`, so such a command must wait for all others.
     invariant(alone === true || isTransaction === true, 'a command with movable keys waits for all')
     invariant(multiKey !== undefined, 'a command with movable keys can be part of a transaction')
   }
 
   /**
-   * Returns the hash of the request's only key, or the constant that says for which requests it
-   * waits.
+   * Returns the hash of the request's only key, by which requests are ordered. Otherwise returns
+   * `NO_KEY`, `EVERY_KEY` or `IN_ORDER`, which say which other requests it waits for.
    */
   hashOf(request: RequestReader, { id, prefix }: ClientKeyspace): number {
     const { keys, alone, isTransaction } = this.spec
@@ -187,7 +181,7 @@ export class Command {
     const isSingle = keys.last === keys.first || count <= keys.first + keys.step
     if (!isSingle) return EVERY_KEY
     if (id === 0) return keyHash(source, starts[keys.first]!, ends[keys.first]!)
-    // `KeyRequests` orders the requests for this key by the hash of its whole form.
+    // Hashed with the keyspace's prefix, as `KeyRequests` does for its requests on this key.
     const key = Buffer.concat([prefix, source.subarray(starts[keys.first], ends[keys.first])])
     return keyHash(key, 0, key.length)
   }

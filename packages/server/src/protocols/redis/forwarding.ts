@@ -12,34 +12,34 @@ import { Encoded, type Reply, ReplyError } from './protocol/reply'
 import { FORWARDED_BYTES_MAX } from './resp-gateway'
 
 /**
- * If clients of several nodes keep changing the same keys, the nodes' atomic operations interrupt
- * each other. The commands are then passed to one node, which executes them all
- * (`commands/forwarded-commands.ts`). A node outside the home of the keys passes all changes on.
+ * Forwards Redis commands to another node, which runs them in `commands/forwarded-commands.ts`.
+ * When several nodes keep changing the same keys, their atomic operations interrupt each other, so
+ * one node executes them all. A node outside the keys' home datacenters forwards all changes.
  *
- * A client must not notice this. So the other node only changes the keys, and returns all other
- * effects: the replies, the messages that scripts have published, and which keys have changed. If
- * it cannot give the result that the client's node would give, it declines before it has changed
- * anything, and the client's node executes the commands itself.
+ * The client must not notice the forwarding. So the other node only changes the keys, and returns
+ * all other effects: the replies, the messages that scripts have published, and which keys have
+ * changed. If the other node cannot give the result that the client's node would give, it declines
+ * before changing anything, and the client's node executes the commands itself.
  */
 
 export type Words = readonly Buffer[]
 type Counts = readonly (readonly [channel: Buffer, subscribers: number])[]
 
-/** The call 'resp'. */
+/** The parameters of the node-to-node call 'resp'. */
 export interface ForwardedCommands {
-  /** Each command with its name. */
+  /** The words of each command, beginning with its name. */
   readonly commands: readonly Words[]
   /** The watched keys, each with the version that it had at WATCH. */
   readonly watched: readonly (readonly [Buffer, string])[]
   /**
-   * Whether the commands are those of MULTI, so that none may take effect if the node refuses one.
-   * Nodes of earlier releases neither send nor read this.
+   * Whether the commands were queued by MULTI. If the node refuses one, none may take effect. Nodes
+   * of earlier releases neither send nor read this field.
    */
   readonly isTransaction?: boolean | undefined
   readonly version: 2 | 3
   /**
-   * The commands have been checked. The other node checks the calls that scripts make against this
-   * login. Absent if there is nothing to check or to audit.
+   * The client's login. The sender has checked the commands' permissions, but the receiver must
+   * check the calls that scripts make. Absent if there is nothing to check or to audit.
    */
   readonly login?: ForwardedLogin | undefined
   /**
@@ -47,34 +47,34 @@ export interface ForwardedCommands {
    * with the encoded replies alone, and publish the messages themselves.
    */
   readonly origin?: Origin | undefined
-  /** See `KeyspaceRules.forwarded`. */
+  /** The sender's map epoch, to detect a keyspace that was since dropped or renamed. */
   readonly epoch?: number
 }
 
-/** What the results of commands depend on at the client's node. */
+/** The state of the client's node that affects the results of commands. */
 export interface Origin {
   readonly maxValueBytes: number
-  /** Its channels with subscribers. Absent if no script seems to publish, or if there are many. */
+  /** Subscribers by channel. Absent if no script seems to publish, or above `CHANNELS_MAX`. */
   readonly channels?: Counts | undefined
 }
 
 export interface ForwardedAnswer {
-  /** Each is encoded, or an error. Null if a watched key has changed. */
+  /** An encoded reply or an error for each command. Null if a watched key has changed. */
   readonly replies: readonly (Buffer | readonly [message: string, code: ErrorCode])[] | null
   readonly messages: readonly (readonly [channel: Buffer, message: Buffer])[]
   readonly changed: readonly Buffer[]
 }
 
-/** Each word, key or reply counts this much besides its own bytes. */
+/** The overhead that is added to the size of each forwarded word, key or reply. */
 export const PART_BYTES = 16
 const CHANNELS_MAX = 256
 const PUBLISHES = /publish/i
 const ERROR_MARK = 45
 
 interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
-  /** Undefined for a command that cannot be passed on. */
+  /** An entry is undefined if that command cannot be forwarded. */
   readonly commands: readonly (Words | undefined)[]
-  /** By default the caller's. */
+  /** Defaults to the caller's level. */
   readonly level?: ConsistencyCode | undefined
 }
 
@@ -159,12 +159,12 @@ function withError(reply: unknown): unknown {
   return [message, isErrorCode(code) ? code : 'CASSIO_INVALID']
 }
 
-/** Returns a command's words in the form in which it is passed on; undefined if it cannot be. */
+/** Returns the words that are sent to forward a command; undefined if it cannot be forwarded. */
 export function wordsOf(caller: Caller, spec: CommandSpec, args: Words): Words | undefined {
   return spec.forwardedAs ? spec.forwardedAs(caller, args) : [Buffer.from(spec.name), ...args]
 }
 
-/** Passes a single command on. The promise rejects if the command fails. */
+/** Forwards a single command. The promise rejects if the command fails. */
 export type Forwarder = Elsewhere<Reply>
 
 export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Forwarder {
@@ -178,9 +178,7 @@ export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Fo
     )
 }
 
-/**
- * Changes one key. It forwards the change if `KeyService.passing` says so.
- */
+/** Changes one key: on another node if `KeyService.passing` forwards the change, else here. */
 export function changeKey<Result = Reply>(
   { gateway }: Caller,
   key: Buffer,

@@ -1,12 +1,12 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** At most this many reads are gathered: a memtable prefetches no more keys at a time. */
+/** Limits how many reads are gathered, because a memtable prefetches no more keys at a time. */
 export const GATHERED_MAX = 64
 
 /**
- * Consecutive GETs of one pipeline that this node can answer itself. Because the store knows all
- * their keys in advance, it waits for memory only once. All connections share one list, which is
- * empty between events. Pure.
+ * Collects consecutive GETs of one pipeline that this node can answer itself. The store then
+ * prefetches all their keys together, so that the cache misses overlap. All connections share one
+ * instance, which is empty between socket events. Pure.
  */
 export class GatheredReads {
   count = 0

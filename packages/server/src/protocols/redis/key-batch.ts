@@ -5,16 +5,16 @@ import { ReplyError } from './protocol/reply'
 import { replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
 
-/** In an answer, each value needs at most this many bytes besides its own. */
+/** An upper bound on the bytes that RESP's framing adds to each value of an answer. */
 const REPLY_OVERHEAD_BYTES = 16
 
 /**
- * Runs a function for each key of a command, many at the same time. It starts no more of them after
- * a failure, or when the client has disconnected. Long lists are spread over turns.
+ * Calls `run` for each item of a command, up to `parallelKeysMax` at a time. No further call starts
+ * after a failure or after the client has disconnected. Long lists yield to the event loop.
  *
  * @returns the results in the order of the items.
- * @throws the first error, once all that were started have ended. An error of a write that may have
- *   been applied takes precedence.
+ * @throws the first error, once all started calls have ended. An error of a write that may have
+ * been applied takes precedence.
  */
 export async function forEach<Item, Result>(
   session: RespSession,
@@ -45,7 +45,7 @@ export async function forEach<Item, Result>(
   return results
 }
 
-/** Returns the error of a write that may have been applied, or else the first one. */
+/** Returns the first error of a write that may have been applied, or else the first error. */
 export function gravestOf(errors: readonly Error[]): Error {
   return errors.find((error) => (error as CassioError).applied === 'unknown') ?? errors[0]!
 }
@@ -61,8 +61,8 @@ export function partlyDone(error: Error, done: number, all: number, what: string
 }
 
 /**
- * Limits the size of an answer with many parts. It counts them against what the connection may
- * leave unread, and against the memory that the node has for unread answers.
+ * Limits the size of an answer with many values. Each value counts against the connection's limit
+ * for unread output, and against the node's budget for unread answers.
  */
 export class ReplySizeLimit {
   private left: number
@@ -78,7 +78,7 @@ export class ReplySizeLimit {
     throw new CassioError('CASSIO_OVERLOADED', this.cause())
   }
 
-  /** Like `take`. @returns false instead of throwing. */
+  /** Like `take`, but returns false instead of throwing. */
   fits(bytes: number): boolean {
     const all = bytes + REPLY_OVERHEAD_BYTES
     this.left -= all

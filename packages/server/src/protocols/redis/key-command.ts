@@ -30,11 +30,11 @@ export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
    * cluster with nodes of an earlier release, which have no atomic operations.
    */
   readonly mayRace?: boolean
-  /** See `UpdateOptions.mayBeIdle`. */
+  /** Whether the command often changes nothing, like a pop from an empty list. */
   readonly mayBeIdle?: boolean
 }
 
-/** A read of a larger value may take long, so the next request for its key waits a turn. */
+/** Reading a larger value may be slow, so the key's next request waits an event loop turn. */
 const QUICK_BYTES_MAX = 2 * 1024
 const ONE_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
 
@@ -59,8 +59,8 @@ export function keyCommand(spec: KeyCommandSpec): CommandSpec {
 }
 
 /**
- * Returns a short form of `keyCommand` for the commands of one group.
- * @param idleNames Matches the commands for which `mayBeIdle` holds.
+ * Returns a shorthand for `keyCommand`, for the commands of one group.
+ * @param idleNames Matches the names of the commands that get `mayBeIdle`.
  */
 export function keyCommandsOf(group: CommandSpec['group'], idleNames?: RegExp) {
   return (
@@ -116,8 +116,9 @@ export function runOnKey(
 }
 
 /**
- * Returns the reply itself if this node has a small value at hand. The next request for that key
- * can then begin in the same turn, and their answers share a system call.
+ * Runs a read command. If the value is small and available on this node, the reply is returned
+ * without a promise. The key's next request can then begin in the same event loop turn, and both
+ * answers are sent with one system call.
  */
 function readKey(
   { gateway, writer, level, version }: RespSession,
@@ -127,11 +128,11 @@ function readKey(
   operation: KeyOperation<Reply>,
 ): Reply | Promise<Reply> {
   const { keyService, knownReplies } = gateway
-  /** Set once a header is found, if the reply may be kept. */
+  /** The reply's key in the `knownReplies` cache. Set only for large collections. */
   let name: string | undefined
-  /** The header on which the last run has worked. */
+  /** The large collection's header that the latest call of `answer` was given, if any. */
   let header: FoundValue | undefined
-  /** A reply that needs no elements, and so is final. */
+  /** A reply that needs no further reads, and so can be returned synchronously. */
   let final: Encoded | undefined
   const recall = (found: FoundValue) => {
     name = knownReplies.nameOf(command.name, fullArgs, version)
@@ -142,10 +143,10 @@ function readKey(
   const answer = (borrowed: FoundValue | undefined) => {
     header = borrowed?.kind === HEADER_KIND ? borrowed : undefined
     const { reply } = operation(borrowed)
-    // Elements stay valid, so the writer can take its time.
+    // A large collection's elements stay valid, so the writer can encode a long reply later.
     if (borrowed === undefined || (header !== undefined && isLong(reply))) return reply
-    // The reply may refer to the value's bytes, which are not copied. It is encoded here because
-    // it is usually only a small part of a large value.
+    // The reply may point into the borrowed bytes, which are valid only during this call. Encoding
+    // it now avoids copying the whole value, of which the reply is usually a small part.
     const encoded = new Encoded(writer.encode(reply))
     if (header === undefined && borrowed.bytes.length <= QUICK_BYTES_MAX) final = encoded
     return encoded
@@ -161,7 +162,7 @@ function readKey(
   })
 }
 
-/** Whether the replicas that a level asks may have old elements, which later reads must not get. */
+/** Whether a read at this level may return stale elements. Its reply must not be cached. */
 function mayMissElements({ node }: RespGateway, level: ConsistencyCode): boolean {
   const { ONE, LOCAL_ONE, QUORUM, EACH_QUORUM, ALL } = ConsistencyLevel
   if (node.coordinator.shared.view?.hasDatacenters !== true)
@@ -210,8 +211,8 @@ export function largeOf(
 }
 
 /**
- * Returns the next value of a key after a command on its large collection. With its last item the
- * key is deleted, unless it is a stream.
+ * Returns a key's next value after a command has run on its large collection. If the collection has
+ * become empty and is not a stream, `next` is null, which deletes the key.
  */
 export function nextOf(large: FoundCollection, found: FoundValue): { next?: StoredValue | null } {
   if (!large.isChanged) return {}
@@ -219,7 +220,7 @@ export function nextOf(large: FoundCollection, found: FoundValue): { next?: Stor
   return { next: isGone ? null : large.toValue(found.expiryMs) }
 }
 
-/** Combines a command's operation on the small form of a data type with that on the large form. */
+/** Returns an operation that calls `large` for a large collection, and `small` otherwise. */
 export function inBothForms<Result>(
   type: DataType,
   small: KeyOperation<Result>,
@@ -235,7 +236,7 @@ export function inBothForms<Result>(
 }
 
 /**
- * An operation that changes a value of a data type. If the value becomes empty, the key is deleted.
+ * Returns an operation that changes a small collection. If it becomes empty, the key is deleted.
  */
 export function changing<Result>(
   change: (present: Buffer | undefined) => Change<Result>,
@@ -249,8 +250,8 @@ export function changing<Result>(
 }
 
 /**
- * An operation that reads a page of a value's items. As in Redis, the options after the cursor are
- * checked only if the key exists.
+ * Returns an operation that scans one page of a small collection. As in Redis, the options after
+ * the cursor are checked only if the key exists.
  */
 export function scanning(
   args: readonly Buffer[],
@@ -265,7 +266,7 @@ export function scanning(
   }
 }
 
-/** An operation that only reads a value of a data type. */
+/** Returns an operation that only reads a small collection. */
 export function reading(read: (present: Buffer | undefined) => Reply): KeyOperation<Reply> {
   return (found) => ({ reply: read(dataOf(found)) })
 }

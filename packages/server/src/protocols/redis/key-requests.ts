@@ -22,14 +22,14 @@ import type { RespGateway } from './resp-gateway'
 /** Says whether a request has begun. */
 export const BeginResult = Object.freeze({
   yes: 0,
-  /** It must wait for other requests. The caller tries again later. */
+  /** The request must wait for other requests. The caller tries again later. */
   later: 1,
-  /** It needs the general path, through the table of commands. */
+  /** The request needs the general path, through the command table. */
   no: 2,
 })
 export type BeginResult = (typeof BeginResult)[keyof typeof BeginResult]
 
-/** The cells of a larger MSET wait for the budget one by one. */
+/** A larger MSET takes the general path, where its cells wait for the write budget one by one. */
 const MANY_BYTES_MAX = 256 * 1024
 
 interface PlainRequester extends Requester, BudgetWaiter {
@@ -37,9 +37,9 @@ interface PlainRequester extends Requester, BudgetWaiter {
 }
 
 /**
- * Executes GET, MSET, and SET with at most a time to live, which are nearly all requests. They go
- * from the request's bytes to the coordinator and back without allocating an object for each key.
- * The caller has asked `passesGuards` for each key. There is one instance for each connection.
+ * The fast path for nearly all requests: GET, MSET, and SET with no option but a time to live. They
+ * go from the request's bytes to the coordinator and back without allocating an object per key. The
+ * caller must have checked each key with `passesGuards`. Each connection has one instance.
  */
 export class KeyRequests {
   /** How many bytes each SET in progress has taken from the node's budget for requests. */
@@ -63,7 +63,7 @@ export class KeyRequests {
     if (!this.order.admits(hash, gathered.count)) return BeginResult.later
     const partition = partitionOfKeyAt(source, from, to, hash, shared.view!.table.partitionBits)
     if (!reads.isLocalRead(partition, level)) {
-      // The gathered GETs came first, and have no number yet.
+      // The gathered GETs came first, so they must get their request numbers first.
       this.readGathered(level)
       this.read(level, source, from, to, partition, hash)
       return BeginResult.yes
@@ -74,7 +74,7 @@ export class KeyRequests {
     return BeginResult.yes
   }
 
-  /** Executes the gathered GETs. Call this before any other request, and before the event ends. */
+  /** Executes the gathered GETs. Call this before any other request, and before yielding. */
   readGathered(level: ConsistencyCode): void {
     const { gathered, node } = this.gateway
     const { source, from, to, partitions, hashes, count } = gathered
@@ -87,9 +87,9 @@ export class KeyRequests {
   }
 
   /**
-   * Sets the key in the request's second word.
-   * @param valueIndex The number of the word with the value.
-   * @param ttlMs 0 if the value does not expire.
+   * Executes a SET, whose key is the request's second word.
+   * @param valueIndex The index of the word that holds the value.
+   * @param ttlMs 0 if the request gives no time to live.
    */
   set(level: ConsistencyCode, request: Request, valueIndex: number, ttlMs: number): BeginResult {
     const size = this.cellSize(request, 1, valueIndex)
@@ -102,7 +102,7 @@ export class KeyRequests {
     return BeginResult.yes
   }
 
-  /** Executes an MSET of a few different keys. */
+  /** Executes an MSET that has at most `plainKeysMax` keys, all different. */
   setMany(level: ConsistencyCode, request: Request): BeginResult {
     const { source, starts, ends, count } = request
     const keys = (count - 1) / 2
@@ -130,9 +130,9 @@ export class KeyRequests {
   }
 
   /**
-   * Reads the values again for which there was not enough memory, in the order of the requests,
-   * until there is none left.
-   * @param keyspace That of the connection. It may have been dropped while the reads waited.
+   * Repeats the GETs that were postponed for lack of memory for their answers, in request order, as
+   * long as `answers` allows.
+   * @param keyspace The connection's keyspace. It may have been dropped while the reads waited.
    */
   readPostponed(level: ConsistencyCode, answers: AnswerBudget, keyspace: ClientKeyspace): void {
     const { node, deadlineMs } = this.gateway
@@ -178,7 +178,7 @@ export class KeyRequests {
     return this.gateway.keyService.budget.take(bytes, this.requester, this.writesInProgress > 0)
   }
 
-  /** @returns the number of a request that has taken these bytes from the budget. */
+  /** Registers a write that has taken `bytes` from the budget. Returns its request number. */
   private beginWrite(hash: number, bytes: number): number {
     const number = this.order.begin(hash, bytes)
     const slot = number % IN_FLIGHT_MAX

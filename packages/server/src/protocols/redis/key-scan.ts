@@ -17,15 +17,15 @@ import { ReplySizeLimit } from './key-batch'
 import type { RespSession } from './resp-session'
 
 /**
- * If a partition has more keys than were asked for, each further page of it is this many times
- * larger than the previous one.
+ * While a scan is still within its first partition, each further page is this many times larger
+ * than the previous page.
  */
 const PARTIAL_GROWTH = 8
 
 /** The keys of consecutive whole partitions, as clients see them. */
 export interface KeyRange {
   readonly keys: readonly Buffer[]
-  /** The partition at which to continue, counted from the keyspace's first; 0 if that was the last one. */
+  /** The partition at which to continue, relative to the keyspace's first; 0 at the end. */
   readonly next: number
 }
 
@@ -55,14 +55,15 @@ export async function scanKeys(
   if (keyspace.id === 0 && start !== undefined && isKeyspaceKey(start)) return { keys: [], next: 0 }
   const prefix = keyspace.id === 0 ? start : keyspace.wholePrefix(start ?? Buffer.alloc(0))
   const first = keyspace.number * 2 ** partitionBits
-  // A pattern outside the caller's prefixes matches nothing. A caller that has none is refused.
+  // Outside the prefixes that the caller may read, nothing matches. If the caller may read nothing
+  // in this keyspace, the scan below refuses the request.
   const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
   if (isOutside && !permissions.readableWithin(keyspace.prefix).isEmpty)
     return { keys: [], next: 0 }
   const budget = new ReplySizeLimit(session)
   const keys: Buffer[] = []
   let cursor: ScanCursor = { partition: first + from }
-  // One more than wanted, because a full page does not show whether its last partition is complete.
+  // Ask for one extra key: a full page does not show whether its last partition is complete.
   let limit = count + 1
   for (;;) {
     const params = { ...cursor, level: consistencyName(level), keysOnly: true, packed: true }
@@ -90,7 +91,7 @@ export async function scanKeys(
   }
 }
 
-/** Visits all keys of the cluster, while the client is connected. */
+/** Visits all keys of a keyspace that begin with `prefix`. Throws if the client disconnects. */
 export async function forAllKeys(
   session: RespSession,
   keyspace: ClientKeyspace,

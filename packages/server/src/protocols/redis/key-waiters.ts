@@ -6,9 +6,9 @@ import { invariant, KeyMap } from '@cassiopeia/protocol'
  * changes made through other nodes, the commands read again from time to time.
  */
 export class KeyWaiters {
-  /** How many clients have a blocked command, including those that are reading again. */
+  /** How many clients have a blocked command, including commands that are rereading keys. */
   clients = 0
-  /** By key: the commands in the order in which they began, which is the order of waking. */
+  /** The waiters of each key, oldest first. They are woken in this order. */
   private readonly byKey = new KeyMap<Set<KeyWaiter>>()
 
   constructor(private readonly timers: Timers) {}
@@ -25,8 +25,8 @@ export class KeyWaiters {
   }
 
   /**
-   * Call this before the keys are first read, and `remove` in the end. A change that comes during a
-   * read may not be in its result, and must not be missed.
+   * Registers a waiter. Call this before first reading the keys, so that a change during the read
+   * is not missed. Call `remove` when the command ends.
    */
   add(keys: readonly Buffer[]): KeyWaiter {
     const names = keys.map((key) => key.toString('latin1'))
@@ -45,7 +45,6 @@ export class KeyWaiters {
   }
 }
 
-/** One command's wait for changes of its keys. */
 export class KeyWaiter {
   private hasChanged = false
   private endWait: (() => void) | undefined

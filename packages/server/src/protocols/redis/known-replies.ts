@@ -1,16 +1,16 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import type { RespVersion } from './protocol/reply'
 
-/** Commands that read many elements, and whose reply depends only on their words and the key. */
+/** Commands that read many elements, and whose reply depends only on their arguments and value. */
 const COMMANDS: ReadonlySet<string> = new Set([
   ...['lrange', 'hgetall', 'hkeys', 'hvals', 'smembers', 'xrange', 'xrevrange'],
   ...['zrange', 'zrangebyscore', 'zrangebylex', 'zrevrange', 'zrevrangebyscore', 'zrevrangebylex'],
 ])
-/** The memory for all replies. */
+/** The memory budget for all cached replies. */
 export const KNOWN_BYTES_MAX: number = 4 * 1024 * 1024
-/** One reply and its name take at most this share of it. */
+/** One cached reply with its name may take at most this share of the budget. */
 const REPLY_SHARE = 1 / 16
-/** A stamp or a small reply is a part of Node's pool, and may keep this much of it. */
+/** A stamp or a small reply is a slice of Node's buffer pool, and may keep this much alive. */
 const REPLY_BYTES_MIN = 8 * 1024
 
 interface KnownReply {
@@ -20,11 +20,11 @@ interface KnownReply {
 }
 
 /**
- * The latest replies to reads of large collections. Many clients ask for the same page of a
- * timeline or a ranking between two changes, and each would read a cell for each element.
+ * Caches replies to reads of large collections. Between two changes, many clients ask for the same
+ * page of a timeline or a ranking. Without the cache, each would read one cell per element.
  *
- * Such a read still reads the header at its level. Every change of an element gives the header a
- * new stamp, so the reply holds as long as that stamp is found. Pure.
+ * A read still fetches the collection's header, at the client's consistency level. Every change of
+ * an element gives the header a new stamp, so a reply is valid while the stamp is the same. Pure.
  */
 export class KnownReplies {
   private readonly replies: BoundedMap<KnownReply>
@@ -34,12 +34,11 @@ export class KnownReplies {
     this.replies = new BoundedMap({ weightMax: bytesMax, weigh: ({ bytes }) => bytes })
   }
 
-  /** Whether replies to this command may be kept. */
   covers(command: string): boolean {
     return this.bytesMax > 0 && COMMANDS.has(command)
   }
 
-  /** Returns the name of a request; undefined if its reply is never kept. */
+  /** Returns the cache key of a request; undefined if its reply is never cached. */
   nameOf(command: string, args: readonly Buffer[], version: RespVersion): string | undefined {
     if (!this.covers(command)) return undefined
     let name = `${version} ${command}`
@@ -53,7 +52,7 @@ export class KnownReplies {
     return known?.stamp.equals(stamp) === true ? known.encoded : undefined
   }
 
-  /** @param encoded Its elements were read at QUORUM. It must not be changed afterwards. */
+  /** @param encoded A reply whose elements were read at QUORUM. Do not modify it afterwards. */
   keep(name: string, stamp: Buffer, encoded: Buffer): void {
     this.replies.delete(name)
     if (name.length + encoded.length > this.bytesMax * REPLY_SHARE) return

@@ -7,8 +7,8 @@ import type { ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf } from './protocol/reply-errors'
 
 /**
- * Returns a command's effect, for transactions and scripts.
- * @returns undefined for commands that cannot be part of either.
+ * Returns a command as an operation that a transaction or a script can run.
+ * @returns undefined for commands that can be part of neither.
  * @throws ReplyError for wrong arguments.
  */
 export function operationOf(
@@ -24,14 +24,14 @@ export function operationOf(
 
 /** Runs the commands of one transaction, and notices if the node refuses one of them. */
 export class CommandRunner {
-  /** The first error that is not a command's own. The transaction must be undone then. */
+  /** The first error that came from the node, not from a command. It aborts the transaction. */
   refusal: ReplyError | undefined
 
   constructor(private readonly keys: AtomicKeys) {}
 
   /**
-   * Call it for the other commands after a refusal too. The refusal may be due to a wrong guess of
-   * an element, and the guesses of all commands are then checked in one round trip.
+   * Runs one command. Keep calling this after a refusal: the refusal may stem from a wrong guess
+   * about an element not read yet, and all commands' guesses are then checked in one round trip.
    * @returns the command's reply, or its error. A command that fails changes nothing.
    */
   run<Result>(operation: (keys: AtomicKeys) => Result): Result | ReplyError {
@@ -63,10 +63,9 @@ export function multiKeyCommand(
   return command
 }
 
-/** For commands with one key in first position and more keys elsewhere: what `COMMAND` shows. */
+/** The key positions that COMMAND shows if the first argument is a key and the others vary. */
 export const FIRST_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
 
-/** Returns the keys among a command's arguments. */
 export function keysOf(
   { keys, keysIn }: Pick<CommandSpec, 'keys' | 'keysIn'>,
   args: readonly Buffer[],
@@ -84,9 +83,9 @@ export function isKeyAt(keys: CommandSpec['keys'], index: number, count: number)
 }
 
 /**
- * Returns the keys after the argument that says how many there are.
+ * Returns the keys that follow a `numkeys` argument.
  * @param countAt The index of that argument.
- * @throws ReplyError if there are fewer keys.
+ * @throws ReplyError if fewer keys follow than it says.
  */
 export function countedKeys(args: readonly Buffer[], countAt: number): readonly Buffer[] {
   const message = 'Invalid arguments specified for command'

@@ -28,19 +28,19 @@ import type { RespGateway } from './resp-gateway'
 import { valueText } from './value-text'
 
 const OK_BYTES = encodeReply(OK, 2)
-/** Smaller answers have had no reservation, and are counted at the next flush. */
+/** A larger answer counts against the budget immediately, a smaller one at the next flush. */
 const COUNTED_BYTES_MIN = 4 * 1024
 /**
- * Answers are sent before the turn ends if they exceed this size. The same memory, which is still
- * in the processor's cache, is then used again.
+ * Pending answers of this size are sent without waiting for the end of the event loop turn. Their
+ * buffer can then be reused while it is still in the processor's cache.
  */
 export const EARLY_BYTES = 48 * 1024
 
-/** An answer of this size is sent even if the memory for answers is overdrawn. */
+/** An answer up to this size is sent even if the budget for answers is overdrawn. */
 const SMALL_BYTES = 64 * 1024
 /**
- * A client may stay behind for ever. Pages are kept for reuse only until it has been sent this much
- * without catching up.
+ * Buffer pages can be reused only once the client has caught up, which may never happen. After this
+ * many bytes without catching up, the pages are left to the garbage collector.
  */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
 /** The limit for messages that wait until their subscription is confirmed. */
@@ -52,9 +52,9 @@ export interface ReplyWriterOwner {
   readonly version: RespVersion
   /** Whether the client has sent requests that have not begun yet. */
   readonly hasWaitingRequests: boolean
-  /** Whether requests are being started. The owner then asks for a flush itself, afterwards. */
+  /** Whether the owner is starting requests. It then asks for a flush itself afterwards. */
   readonly isServing: boolean
-  /** Asks for a call of `writeToSocket` at the end of the turn. */
+  /** Asks for a call of `writeToSocket` at the end of the event loop turn. */
   requestFlush(): void
   /** Called when there may be memory for answers again. */
   goOn(): void
@@ -71,11 +71,11 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   private readonly out: ReplyBuffer
   /** Whether the connection was ever sent a published message. */
   private isSubscriber = false
-  /** How much was written since the pages were last released. */
+  /** Bytes written to the socket since the buffer pages of `out` were last released. */
   private behindBytes = 0
-  /** See `holdMessages`. */
+  /** Published messages that wait until the first subscription is confirmed. */
   private held: { readonly messages: Message[]; bytes: number } | undefined
-  /** See `afterKeys`. Each starts when the request with this number has been answered. */
+  /** Requests delayed by `afterKeys`. Each starts once request `number` has been answered. */
   private waiting: { readonly number: number; start(): void }[] | undefined
 
   constructor(
@@ -164,7 +164,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.answerWith(number, bytes)
   }
 
-  /** Like `answer`, but a long reply is encoded over several turns, so it must not change. */
+  /** Like `answer`, but encodes a long reply over several turns. Do not modify `reply`. */
   answerInTurns(number: number, reply: Reply): void {
     if (!isLong(reply)) {
       this.answer(number, reply)
@@ -177,7 +177,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
       .then((encoded) => this.answer(number, encoded))
   }
 
-  /** @throws CassioError if the reply is too large, or too large for now. */
+  /** @throws CassioError if the reply is too large, or if the budget has no room for it now. */
   encode(reply: Reply): Buffer {
     const { version } = this.owner
     if (!this.answers.isOverdrawn) return encodeReply(reply, version, this.replyBytesMax)
@@ -191,16 +191,16 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   }
 
   /**
-   * Keeps messages back until the present request is answered, which confirms the client's first
-   * subscription. Beyond a limit the oldest are dropped, as if it had begun after them.
+   * Holds back published messages until the answer that confirms the first subscription is sent.
+   * Above `HELD_BYTES_MAX` the oldest are dropped, as if the client had subscribed after them.
    */
   holdMessages(): void {
     this.held ??= { messages: [], bytes: 0 }
   }
 
   /**
-   * Runs a request when all earlier ones with a key have been answered. Such requests start in
-   * their order. Unlike a request that runs alone, they do not hold up later ones.
+   * Calls `run` once all earlier single-key requests have been answered. Delayed requests start in
+   * their original order. Unlike a request that runs alone, they do not hold up later requests.
    */
   afterKeys(run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
     const number = this.order.lastWithKey()
@@ -261,7 +261,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     connection.writeAll(isBehind ? out.takeCopied() : out.take())
     const waiting = connection.bufferedBytes
     if (waiting === 0) this.releaseOutput()
-    // If less is waiting, no drain event follows that would release the memory.
+    // Below the high-water mark, no drain event follows that would release the pages.
     else if (waiting < drainHighWaterBytes) out.abandon()
     else if (isLittle || this.behindBytes > BEHIND_BYTES_MAX) out.abandon()
   }
@@ -323,7 +323,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     try {
       this.answer(number, valueText(kind as ValueKind, bytes))
     } catch (error) {
-      // The bytes may be invalid, because clients of the SDK can write any.
+      // The bytes may be invalid for their kind, because SDK clients can store any bytes.
       this.answer(number, replyErrorOf(error as Error))
     }
   }
@@ -342,7 +342,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.owner.requestFlush()
   }
 
-  /** Removes the oldest request, which was answered, and sends the answers that waited for it. */
+  /** Retires the oldest request, just answered, and writes the answers parked behind it. */
   private pass(): void {
     const { order, out } = this
     while (order.pass()) out.write(order.takeParked())
@@ -376,7 +376,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   }
 }
 
-/** The command has run, and only its reply is lost. */
+/** Returns the error for a command that has run, but whose reply could not be encoded. */
 function encodingFailure(error: unknown): ReplyError {
   if (!(error instanceof CassioError)) throw error
   return replyErrorOf(new CassioError('CASSIO_FAILED', error.message, { applied: 'unknown' }))

@@ -21,8 +21,8 @@ import type { Transaction } from './transaction'
 import { wholeRequest, withWholeKeys } from './whole-keys'
 
 /**
- * When a connection's answers of one turn exceed this size, its next command waits until they are
- * sent. A short command can have a long answer.
+ * When a connection's unsent answers exceed this size, its next command waits until they are sent.
+ * The size of the requests is no bound, because a short command can have a long answer.
  */
 const TURN_ANSWER_BYTES = 256 * 1024
 const QUEUED = new Status('QUEUED')
@@ -36,9 +36,9 @@ const NEVER_QUEUED: ReadonlySet<string> = new Set([
   'quit',
 ])
 /**
- * These commands run even above a user's rate. Later commands of a pipeline rely on them: without
- * MULTI they would not be atomic, without AUTH they would run as another user, and without SELECT
- * in another keyspace.
+ * These commands run even if the user exceeds its rate limit, because later commands of a pipeline
+ * rely on them. Without MULTI those would not be atomic, without AUTH they would run as another
+ * user, and without SELECT in another keyspace.
  */
 const NEVER_REFUSED: ReadonlySet<string> = new Set([
   ...NEVER_QUEUED,
@@ -55,8 +55,8 @@ interface DispatchedSession extends RespSession {
 
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
- * GETs, SETs and MSETs go to `KeyRequests`. All others are commands from `commands/`, which run
- * now, join a chain of changes of their key, or are queued until EXEC.
+ * GETs, SETs and MSETs take the fast path, `KeyRequests`. Any other command comes from `commands/`.
+ * It runs now, is batched with other changes of its key (`ChangeChains`), or is queued until EXEC.
  */
 export class RequestDispatcher implements Requester, BudgetWaiter {
   readonly keys: KeyRequests
@@ -65,12 +65,10 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private readonly auth: SessionLogin
   private readonly writer: ReplyWriter
   private readonly admission: SessionAdmission
-  /** Whether the request that waits for its turn has been counted for its user's rate. */
+  /** Whether the request that waits for admission already counts against the rate limit. */
   private isCounted = false
 
-  /**
-   * @param serve Lets the session try its requests again, after they have waited for their turn.
-   */
+  /** @param serve Makes the session retry its requests after they have waited for admission. */
   constructor(
     private readonly session: DispatchedSession,
     private readonly reader: RequestReader,
@@ -152,19 +150,19 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     return ttlMs > 0 ? keys.set(level, request, name === 'set' ? 2 : 3, ttlMs) : BeginResult.no
   }
 
-  /** Whether no guard refuses or audits the key in this word. The general path has the others. */
+  /** Whether the key in word `index` passes all guards and needs no audit record. */
   private mayUseFastPath(name: PlainName, request: Request, index: number): boolean {
     const { source, starts, ends } = request
     const from = starts[index]!
     const to = ends[index]!
-    // In keyspace 0 the client has sent these bytes itself.
+    // In keyspace 0, a key with a keyspace prefix came from the client, and must be refused.
     if (request === this.reader && isKeyspaceKey(source, from, to)) return false
     const use = name === 'get' ? 'read' : 'write'
     const { epoch } = this.session.keyspace
     return passesGuards(this.gateway.node, this.auth.login, use, source, from, to, epoch)
   }
 
-  /** Runs any other command, through the table of commands. */
+  /** The general path: runs a command from the command table. */
   private run(): boolean {
     const { reader, session, writer } = this
     const { order } = writer
@@ -226,7 +224,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.onFailed(number, error)
   }
 
-  /** In MULTI, for subscribers and for users with a rate, GET and SET need the general path. */
+  /** Whether the fast path is allowed. MULTI, subscriptions and rate limits rule it out. */
   private get takesPlainRequests(): boolean {
     const isSpecial = this.session.transaction !== undefined || this.session.subscriptions > 0
     const isRated = this.auth.login.quota?.limits.requestsPerSecond !== undefined
@@ -234,7 +232,6 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     return mayBegin && !isSpecial && this.gateway.usesPlainRequests
   }
 
-  /** Whether a command is queued until EXEC. */
   private shouldQueue({ spec }: Command): boolean {
     return this.session.transaction !== undefined && !NEVER_QUEUED.has(spec.name)
   }

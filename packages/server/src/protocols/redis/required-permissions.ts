@@ -9,18 +9,18 @@ import { isEventChannel, mayMatch, maySubscribe } from './pubsub/channel-access'
 import { findSubcommand } from './subcommands'
 
 /**
- * Works out which permissions a request needs, from its words and the table `REDIS_NEEDS`. The data
- * plays no part, so a refusal says nothing about a key. Pure.
+ * Works out which permissions a request needs, from its words and the table `REDIS_NEEDS`. Stored
+ * data is never consulted, so a refusal reveals nothing about a key. Pure.
  */
 
 export type RequiredPermission =
   | { readonly of: 'command'; readonly need: Need }
-  /** To read and write all keys of the client's keyspace. */
+  /** Permission to read and write all keys of the client's keyspace. */
   | { readonly of: 'keyspace' }
   | { readonly of: 'key'; readonly need: KeyNeed; readonly name: Buffer }
   | { readonly of: 'publish' | 'subscribe' | 'pattern'; readonly name: Buffer }
 
-/** Options with which a write returns the stored value, or compares it with a given one. */
+/** Detects options that make a write return or compare the stored value, which is a read too. */
 const READING_OPTIONS: ReadonlyMap<string, (args: readonly Buffer[]) => boolean> = new Map([
   ['set', (args: readonly Buffer[]) => args.slice(2).some((arg) => isWord(arg, /^(get|ifeq)$/i))],
   ['zadd', (args: readonly Buffer[]) => optionsOfZadd(args).some((arg) => isWord(arg, /^incr$/i))],
@@ -86,7 +86,7 @@ export function isAllowed(
   }
 }
 
-/** Only a grant without a prefix covers the keyspace's 18 bytes themselves. */
+/** Whether the grants cover the whole keyspace. Only a grant without a key prefix does. */
 export function mayFlush(permissions: Permissions, { prefix }: ClientKeyspace): boolean {
   return permissions.mayRead(prefix) && permissions.mayWrite(prefix)
 }

@@ -22,13 +22,13 @@ import { SessionLogin, type SessionLoginOwner } from './session-login'
 import type { Transaction } from './transaction'
 
 /**
- * One connection of the Redis protocol. It decides when to read requests, when to send answers, and
- * when to close. Its parts:
+ * One Redis client connection. It decides when to read requests, when to send answers, and when to
+ * close. Its parts:
  *
  * - `RequestReader` splits the bytes into requests;
  * - `RequestDispatcher` starts each request;
  * - `ReplyWriter` sends the answers in order;
- * - `SessionLogin` holds the user, and `ClientState` what else the client has chosen.
+ * - `SessionLogin` holds the user, and `ClientState` the client's other settings.
  */
 export class RespConnection
   extends ClientState
@@ -42,10 +42,7 @@ export class RespConnection
 {
   declare transaction: Transaction | undefined
   closed = false
-  /**
-   * Whether nothing more will arrive, because the client has closed its sending side or the
-   * connection has ended.
-   */
+  /** Whether the client has closed its sending side, or the connection has ended. */
   isInputEnded = false
   paused = false
   isServing = false
@@ -61,9 +58,8 @@ export class RespConnection
   private isHeld = false
   private flushRequested = false
   private isEnding = false
-  /** The error that is sent after the last answer, if any. */
   private lastError: string | undefined
-  /** Whether TLS has become required since this plain connection was opened. */
+  /** Whether TLS has become required since this unencrypted connection was opened. */
   private isRetired = false
 
   constructor(
@@ -140,10 +136,7 @@ export class RespConnection
     if (!this.closed) this.serve()
   }
 
-  /**
-   * Requests that have arrived are still executed and answered, for uses such as `printf ... | nc
-   * -N`.
-   */
+  /** The client has closed its sending side, as `nc -N` does. Its requests are still answered. */
   onEnd(): void {
     this.isInputEnded = true
     if (!this.closed && !this.isHeld) this.serve()
@@ -161,7 +154,6 @@ export class RespConnection
     this.drop(sendsError ? closingError(why, isUnderWay).message : undefined)
   }
 
-  /** Resets the connection's state, as RESET does. */
   reset(): void {
     this.resetChoices()
     this.gateway.channels.forget(this)
@@ -173,8 +165,8 @@ export class RespConnection
   }
 
   /**
-   * Ends a connection without TLS. Requests in progress have their own time limits, and are
-   * answered.
+   * Ends an unencrypted connection once TLS is required. Requests in progress are still answered;
+   * they have their own time limits.
    */
   dismiss(): void {
     const isSubscriber = this.subscriptions > 0
@@ -184,13 +176,13 @@ export class RespConnection
     if (isSubscriber || !this.assembling) this.onEnd()
   }
 
-  /** The error for new and waiting requests of a plain connection while TLS is required. */
+  /** The error for new and waiting requests if TLS is required and this connection lacks it. */
   get tlsRefusal(): ReplyError | undefined {
     const isRefused = this.isRetired && this.gateway.node.transport.tls!.refuses(this.connection)
     return isRefused ? new ReplyError(REDIS_REFUSAL, 'CASSIO_TLS_REQUIRED') : undefined
   }
 
-  /** Adds the cause if the client's certificate was refused. */
+  /** Returns the error for a client that has not logged in, with any certificate error added. */
   refuseAnonymous(text: string): ReplyError {
     const cause = this.gateway.node.access.refuseCertificate(this.login.origin)
     const message = cause === undefined ? text : `${text} The reason: ${cause.message}`
@@ -235,21 +227,21 @@ export class RespConnection
     this.onLoginChanged()
   }
 
-  /** The node has delayed the refusal. That must not use up the client's time to log in. */
+  /** Restarts the login timeout, so that the node's delay of the refusal does not use it up. */
   onLoginRefused(): void {
     this.gateway.observe(this)
   }
 
   /**
-   * Closes the connection if its login has ended or it has lost a subscription, as Redis does.
-   * Requests in progress are answered first, so that the client knows which of them took effect.
+   * Closes the connection if its login has ended or no longer permits a subscription, as Redis
+   * does. Requests in progress are answered first, so that the client knows which took effect.
    */
   onLoginChanged(): void {
     const { channels } = this.gateway
     if (this.login.ended === undefined && channels.areAllowed(this)) return
     const { ended, principal } = this.login
-    // Other clients read the cause when they connect again. An error that they have not asked for
-    // would pass for the answer to their next request.
+    // Only a subscriber with a certificate is sent the cause; other clients learn it when they
+    // reconnect. They would mistake an unsolicited error for the answer to their next request.
     if (ended !== undefined && principal.method === 'certificate' && this.subscriptions > 0) {
       this.lastError = closingError(ended, false).message
     }
@@ -263,10 +255,7 @@ export class RespConnection
     this.gateway.flusher.request(this)
   }
 
-  /**
-   * At the end of the turn: sends the answers that are ready, and continues with requests that had
-   * to wait.
-   */
+  /** Sends the answers that are ready and resumes waiting requests, at the end of the turn. */
   flush(): void {
     this.flushRequested = false
     if (this.closed) return
@@ -316,12 +305,13 @@ export class RespConnection
     if (isDone || (this.writer.pendingBytes > 0 && !this.awaitsExec)) this.requestFlush()
   }
 
-  /** Counts the requests that are in memory. @returns whether more of them may be read. */
+  /** Charges buffered requests to the input budget. Returns whether more may be read. */
   private countInput(): boolean {
     if (this.closed) return false
     const { reader, input, isHeld } = this
     const { heldBytes } = reader
-    // A blocked command counts in `account`. It may wait for days, and no large request with it.
+    // A blocked command may wait for days, so it is charged to `account`, not the input budget.
+    // Reading then stops early, so that no large request waits behind it.
     if (this.isBlocked) {
       input.count(0, 0)
       return heldBytes < INPUT_FREE_BYTES
@@ -332,8 +322,8 @@ export class RespConnection
   }
 
   /**
-   * Whether only EXEC is unanswered. Its client has no use for the answers to MULTI and the queued
-   * commands before that, so they are sent with its answer.
+   * Whether EXEC is the only unanswered request. The answers to MULTI and the queued commands are
+   * then held back and sent with EXEC's answer, since the client has no use for them earlier.
    */
   private get awaitsExec(): boolean {
     const { order, pendingBytes } = this.writer
@@ -366,8 +356,8 @@ export class RespConnection
   }
 
   /**
-   * Like `RequestDispatcher.begin`. After a refusal, the connection ends once all that has arrived
-   * is answered.
+   * Like `RequestDispatcher.begin`, once TLS has become required. After the first refusal, the
+   * connection ends as soon as the requests that have arrived are answered.
    */
   private beginRetired(): boolean {
     const { tlsRefusal } = this

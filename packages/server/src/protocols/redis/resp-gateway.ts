@@ -36,20 +36,17 @@ import { RemoteSubscribers } from './pubsub/remote-subscribers'
 import { UnreadMessages } from './pubsub/unread-messages'
 import { Settings } from './settings'
 
-/** What the plan of a command may use besides the key's value. */
+/** What a single-key command may use, besides the key's value, to compute its result. */
 export interface PlanContext {
   readonly wallMs: number
   readonly valueBytesMax: number
   /** Returns a random number from a uniform distribution, 0 <= n < 1. */
   readonly unit: () => number
-  /** Whether all nodes support consumer groups. Other nodes refuse streams that have any. */
+  /** Whether all nodes support consumer groups. Older nodes refuse streams that have any. */
   readonly canGroup: boolean
-  /** Whether collections may take the large form, and so have no size limit. */
+  /** Whether a collection may be split into a cell per element, and so has no size limit. */
   readonly canBeLarge: boolean
-  /**
-   * Called with the number of entries that were removed only because a stream had reached its size
-   * limit.
-   */
+  /** Reports how many entries were removed only because a stream had reached its size limit. */
   readonly onSqueezed: (entries: number) => void
 }
 
@@ -67,13 +64,16 @@ export interface ConnectedClient extends ClientState, Pick<Subscriber, 'login' |
   goOn(): void
 }
 
-/** No command joins a chain whose requests have this size, because a header lists their changes. */
+/**
+ * Limits the size of a chain: a batch of pipelined commands that change one key. The limit exists
+ * because a large collection's header must list all changes of the batch.
+ */
 const CHAIN_BYTES_MAX = 256 * 1024
-/** Larger commands are not passed on, and larger answers are declined. Both must fit in a frame. */
+/** Limits forwarded commands and their answers, because each must fit in one frame. */
 export const FORWARDED_BYTES_MAX: number = 1024 * 1024
 /** At most this many keys of one command are read or written at the same time. */
 export const PARALLEL_KEYS_MAX = 128
-/** `KeyRequests` takes an MSET with at most this many keys, because it compares all pairs. */
+/** The most keys of an MSET on the fast path, whose check for duplicates is quadratic. */
 const PLAIN_KEYS_MAX = 64
 /** Limits for clients that have not authenticated yet. AUTH and HELLO need no more. */
 const ANONYMOUS_LIMITS: RequestLimits = {
@@ -83,14 +83,11 @@ const ANONYMOUS_LIMITS: RequestLimits = {
 }
 /** A client that has not authenticated may leave this many bytes of answers unread. */
 const ANONYMOUS_OUTPUT_BYTES_MAX = 64 * 1024
-/**
- * The limit exists because each argument costs some 150 bytes of memory besides its own, however
- * short it is.
- */
+/** Limits a request's arguments, because even an empty one costs some 150 bytes of memory. */
 const ARGUMENTS_MAX = 128 * 1024
 /**
- * Values are sent from the store's memory without copying them, up to this share of the memory for
- * unread answers. It comes on top of that memory.
+ * Large values are sent straight from the store's memory, without a copy. The memory that this pins
+ * is limited to this share of the budget for unread answers, on top of that budget.
  */
 const LENT_SHARE = 1 / 4
 /** Smaller values are copied, because that costs less than sending another piece of memory. */
@@ -99,9 +96,12 @@ const LENT_BYTES_MIN = 256 * 1024
 const REQUEST_OVERHEAD_BYTES = 1024 * 1024
 
 /**
- * What all clients of the Redis protocol share. `RespConnection` is one client, `RequestReader`
- * splits its bytes into requests, `ReplyOrder` keeps answers in the order of the requests, and
- * `commands/` contains the commands.
+ * The Redis protocol server. This class holds what all its clients share. The other parts:
+ *
+ * - `RespConnection` is one client, and lists the steps of a request;
+ * - `protocol/` parses requests, encodes replies, and keeps them in order;
+ * - `commands/` contains the commands, and `arguments/` parses their arguments;
+ * - `pubsub/` delivers published messages and keyspace notifications.
  *
  * @see docs/guides/redis.md
  */
@@ -109,14 +109,14 @@ export class RespGateway {
   readonly requestPages = new MemoryPages()
   readonly replyPages = new ReplyPages()
   readonly gathered: GatheredReads
-  /** The connections whose next request waits for its turn. */
+  /** The connections whose next request waits for admission at the `RequestGate`. */
   readonly line = new WaitQueue(true)
   readonly keyService: KeyService
   readonly sessions = new Set<ConnectedClient>()
   readonly errors = new ErrorCounts()
   readonly timers: Timers
   readonly time: LoopTime
-  /** The time for commands with many keys. */
+  /** Makes commands with many keys yield to the event loop. */
   readonly slices: TimeSlices
   readonly flusher: Flusher
   readonly random: Random
@@ -132,22 +132,21 @@ export class RespGateway {
   readonly remoteSubscribers: RemoteSubscribers
   readonly unreadMessages: UnreadMessages
   readonly scriptRunner: ScriptRunner
-  /** The arguments of large transactions that are running. Each is copied several times. */
+  /** The budget for the arguments of running large transactions. Each is copied repeatedly. */
   readonly largeTransactions: RequestBudget
   readonly repeatedLines: RepeatedLines
-  /** Whether simple reads and writes take the path of `KeyRequests`. */
+  /** Whether simple reads and writes take the fast path, `KeyRequests`. */
   readonly usesPlainRequests: boolean
-  /** An MSET with up to this many keys takes it, too. */
+  /** An MSET with up to this many keys takes the fast path too. */
   readonly plainKeysMax: number
-  /** A command joins a chain whose requests have fewer bytes. 0 if there are no chains. */
+  /** See `CHAIN_BYTES_MAX`. 0 if chains are switched off. */
   readonly chainBytesMax: number
-  /** Values of this size are sent from the store's memory. Infinity if none are. */
+  /** Values of at least this size are sent without a copy. Infinity if that is switched off. */
   readonly lentBytesMin: number
-  /** How many keys of one command are read or written at the same time. */
   readonly parallelKeysMax: number
-  /** The limit for one answer to commands that another node has passed on. */
+  /** The size limit for one answer to commands that another node has forwarded. */
   readonly forwardedAnswerBytesMax: number
-  /** The size of all such answers that wait for their commit. */
+  /** The total size of the answers to forwarded commands that still wait for their commit. */
   forwardedAnswerBytes = 0
   /** The clients that have not authenticated yet, each with a timer that disconnects it. */
   private readonly anonymous = new Map<ConnectedClient, Timer>()
@@ -226,7 +225,7 @@ export class RespGateway {
     return this.node.coordinator.shared.store
   }
 
-  /** Whether commands that change one key run in chains, which need atomic operations. */
+  /** Whether pipelined changes of one key are batched in chains. That needs atomic operations. */
   get usesChains(): boolean {
     return this.chainBytesMax > 0 && this.keyService.isAtomic
   }
@@ -236,7 +235,6 @@ export class RespGateway {
     return this.time.nowMs + this.node.settings.respTimeoutMs
   }
 
-  /** What the plans of commands may use besides a key's value. */
   get planContext(): PlanContext {
     return this.planContextWith(this.unit)
   }
@@ -256,8 +254,8 @@ export class RespGateway {
 
   /**
    * Sends a message to a channel's subscribers on all nodes.
-   * @param isLocal Whether subscribers in other datacenters are neither awaited nor counted.
-   * @returns their number.
+   * @param isLocal If true, subscribers in other datacenters are neither awaited nor counted.
+   * @returns the number of subscribers.
    */
   async publish(channel: Buffer, message: Buffer, isLocal = false): Promise<number> {
     const remoteCount = this.remoteSubscribers.publish(channel, message, isLocal)
@@ -269,12 +267,12 @@ export class RespGateway {
     return isAuthorized ? this.limits : ANONYMOUS_LIMITS
   }
 
-  /** If a client has more unread answers than this, the node stops reading its requests. */
+  /** The node stops reading a client's requests above this many bytes of unread answers. */
   outputPauseBytesFor(isAuthorized: boolean): number {
     return isAuthorized ? this.node.settings.outputPauseBytes : ANONYMOUS_OUTPUT_BYTES_MAX
   }
 
-  /** @param create Makes the session of a new connection, with its id. */
+  /** Registers a new connection, whose session `create` makes from the given id. */
   adopt<Session extends ConnectedClient>(create: (id: number) => Session): Session {
     this.lastId += 1
     this.node.counters.connections += 1
@@ -285,8 +283,8 @@ export class RespGateway {
   }
 
   /**
-   * Disconnects a client that does not authenticate within `handshakeTimeoutMs`. Call this again
-   * when it has, and to begin that time again.
+   * Starts or restarts the timer that disconnects a client unless it authenticates within
+   * `handshakeTimeoutMs`. If the client has authenticated, this only cancels the timer.
    */
   observe(session: ConnectedClient): void {
     this.anonymous.get(session)?.cancel()
@@ -321,8 +319,8 @@ export class RespGateway {
   }
 
   /**
-   * The answer to an HTTP request on a connection that did not begin with HTTP. Either a browser
-   * was made to send it, or a tool has sent something else before.
+   * Returns the answer to an HTTP request on a Redis connection. Such a request comes from a
+   * browser that was tricked into sending it, or from a tool that first sent something else.
    */
   httpAnswer(): Buffer {
     const text =

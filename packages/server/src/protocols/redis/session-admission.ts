@@ -4,7 +4,7 @@ import type { Waiter } from '../../replication/coordinator/wait-queue'
 import type { CommandSpec } from './command'
 import type { RespGateway } from './resp-gateway'
 
-/** How many requests of a pipeline begin in one turn. Their answers share a system call. */
+/** How many pipelined requests begin per admission. Their answers share a system call. */
 const TURN_REQUESTS = 16
 
 /**
@@ -16,24 +16,24 @@ export function takesTurn({ name, flags, isTransaction }: CommandSpec): boolean 
   return (flags.includes('write') || flags.includes('readonly')) && !flags.includes('blocking')
 }
 
-/** EXEC must run, because it ends the connection's transaction. */
+/** EXEC is never refused, because it must end the connection's transaction. */
 function mayRefuse(spec: CommandSpec): boolean {
   return takesTurn(spec) && spec.name !== 'exec'
 }
 
 /**
- * The place of one Redis connection at the `RequestGate`. Only its next request waits there. Later
- * requests wait in the socket without a time limit: a bulk load relies on that, and looks the same
- * as a client that sends too much.
+ * Admission control for one Redis connection. Only the connection's next request waits at the
+ * node's `RequestGate`. Later requests wait in the socket without a time limit, because a bulk load
+ * relies on that and cannot be told from a client that sends too much.
  */
 export class SessionAdmission {
-  /** Whether the request that waited is refused. The session then calls `takeRefusal`. */
+  /** Whether the gate has refused the waiting request. The session then calls `takeRefusal`. */
   isRefused = false
   private readonly gate: RequestGate
   private passes = 0
   private isWaiting = false
 
-  /** @param serve Lets the session try its requests again. */
+  /** @param serve Makes the session retry its requests. */
   constructor(
     private readonly gateway: Pick<RespGateway, 'node' | 'line' | 'deadlineMs'>,
     private readonly serve: () => void,
@@ -41,7 +41,7 @@ export class SessionAdmission {
     this.gate = gateway.node.coordinator.gate
   }
 
-  /** Whether the next request may begin, or be refused. If not, `serve` follows. */
+  /** Whether the next request may begin or be refused now. If not, `serve` is called later. */
   allows(spec?: CommandSpec): boolean {
     if (this.isWaiting) return false
     if (this.gate.isOpen || this.isRefused) return true
@@ -54,7 +54,7 @@ export class SessionAdmission {
     return false
   }
 
-  /** Call it for each command that begins. @returns the error with which to answer it, if any. */
+  /** Call this as each command begins. Returns the error to answer with, if it is refused. */
   takeRefusal(spec: CommandSpec | undefined): CassioError | undefined {
     if (!this.isRefused) return undefined
     this.isRefused = false

@@ -11,11 +11,11 @@ import { ReplyError } from './protocol/reply'
 const WRONG = 'WRONGPASS invalid username-password pair or user is disabled.'
 
 export interface SessionLoginOwner {
-  /** The connection has another login, after AUTH, HELLO or RESET. */
+  /** Called when AUTH, HELLO or RESET has replaced the connection's login. */
   onLoginReplaced(): void
-  /** A login that was checked slowly has failed. */
+  /** Called when a login has failed after an asynchronous password check. */
   onLoginRefused(): void
-  /** The permissions of the login have changed, or it has ended. */
+  /** Called when the login's permissions have changed, or the login has ended. */
   onLoginChanged(): void
 }
 
@@ -26,9 +26,9 @@ export class SessionLogin {
   login: Login
   /** Whether a password is being checked. The limits for the next request depend on the result. */
   isPending = false
-  /** Checks the blocking command that is in progress again. @throws as `checkCommand`. */
+  /** Rechecks the permissions of the blocked command, if any. @throws as `checkCommand`. */
   checkBlocked: (() => void) | undefined
-  /** Why the connection's certificate has not logged it in, if a limit of its user is the cause. */
+  /** Set if the certificate's user was not logged in because it has too many connections. */
   refusal: CassioError | undefined
   private readonly slot: ConnectionSlot
   private unfollow: (() => void) | undefined
@@ -44,10 +44,10 @@ export class SessionLogin {
   }
 
   /**
-   * Logs the client in. After wrong credentials it keeps the login that it has, as in Redis. After
-   * any other failure it has none: its next requests may be on their way, meant for the new user.
+   * Logs the client in. After wrong credentials the client keeps its login, as in Redis. Any other
+   * failure logs it out, because requests meant for the new user may already be on their way.
    * @returns a promise if the password has to be hashed.
-   * @throws as `passwordLogin`; CassioError CASSIO_OVERLOADED for a limit of the user.
+   * @throws as `passwordLogin`; CassioError CASSIO_OVERLOADED if the user has reached a limit.
    */
   logIn(user: string, password: Buffer): Promise<void> | undefined {
     const fail = (error: unknown): never => {
@@ -84,13 +84,13 @@ export class SessionLogin {
     this.replace(this.withinLimit(initialLogin(this.access, this.origin)))
   }
 
-  /** Keeps a command that is about to run for `checkBlocked`, if the command may block. */
+  /** Sets `checkBlocked` for a command that is about to run, if the command may block. */
   keepIfBlocking(spec: CommandSpec, args: readonly Buffer[], keyspace: ClientKeyspace): void {
     const kept = spec.flags.includes('blocking') ? [...args] : undefined
     this.checkBlocked = kept && (() => checkCommand(this.login, spec, kept, keyspace))
   }
 
-  /** Lets go of a blocking command's arguments when it has ended. */
+  /** Clears `checkBlocked` once `reply` settles, which frees the command's arguments. */
   endCheckWith(reply: Promise<unknown>): void {
     const { checkBlocked } = this
     const end = () => {
@@ -105,7 +105,7 @@ export class SessionLogin {
     this.unfollow?.()
   }
 
-  /** Counts the connection for the user of its first login. @returns the login if that may be. */
+  /** Counts the connection against its user's limit. Returns undefined if that is exceeded. */
   private withinLimit(login: Login | undefined): Login | undefined {
     this.refusal = undefined
     try {
@@ -149,7 +149,6 @@ function initialLogin(access: AccessControl, origin: Origin): Login | undefined 
   }
 }
 
-/** The login of a connection that has not authenticated. It has no permissions. */
 function anonymousLogin(access: AccessControl, origin: Origin): Login {
   const fixed = Permissions.NONE
   return new Login({ method: 'none', user: ROOT_USER, fixed }, origin, fixed, access)

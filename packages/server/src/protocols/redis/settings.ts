@@ -32,10 +32,7 @@ const TUNING: Readonly<Record<string, string>> = {
   'zset-max-listpack-value': '64',
 }
 
-/**
- * The settings that `CONFIG SET` can change on a node. They are lost when it restarts. Names are in
- * lower case.
- */
+/** The settings that CONFIG SET can change, by lower-case name. They are lost at a restart. */
 export class Settings {
   private readonly changed = new Map<string, string>()
 
@@ -76,10 +73,7 @@ export class Settings {
   }
 }
 
-/**
- * Checks a new value.
- * @returns undefined if nothing needs to change.
- */
+/** Validates the new value of a setting. Returns undefined if nothing needs to change. */
 function parseValue(
   name: string,
   value: string,

@@ -4,15 +4,12 @@ import { syntaxOf } from './arguments/command-arguments'
 import { type Reply, Status } from './protocol/reply'
 import type { RespSession } from './resp-session'
 
-/** A subcommand, such as `CLIENT ID`. */
 export interface Subcommand {
-  /**
-   * The number of words, including both names. A negative number is a minimum: -3 means at least 3.
-   */
+  /** The number of words, with command and subcommand. A negative is a minimum: -3 is 3 or more. */
   readonly arity: number
   readonly arguments?: readonly CommandArgument[]
   readonly summary: string
-  /** @param args The arguments without the two names. */
+  /** @param args The words after the command and the subcommand. */
   run(session: RespSession, args: Buffer[]): Reply | Promise<Reply>
 }
 

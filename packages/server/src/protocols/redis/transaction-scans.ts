@@ -1,9 +1,9 @@
 /**
- * KEYS, SCAN, DBSIZE and RANDOMKEY within a script or MULTI.
+ * KEYS, SCAN, DBSIZE and RANDOMKEY within a script or MULTI, both called a "program" here.
  *
  * These commands read keys all over the cluster, which no transaction can do. So the program stops,
  * the command runs outside the transaction, and the program starts again. The program's own changes
- * are then applied to the reply. Like any scan, the reply is no snapshot of other clients' changes.
+ * are then applied to the reply. As with any scan, the reply is not a snapshot.
  */
 import { partitionOfKey } from '@cassiopeia/placement'
 import { invariant, KeySet, kindOfKey, ownRefusal, withoutKeyspace } from '@cassiopeia/protocol'
@@ -20,20 +20,20 @@ import { isCommandError } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
 import { prefixOf } from './whole-keys'
 
-/** The limit for the scans of one program, because a script starts again for each of them. */
+/** Limits the scans of one program, because a script restarts for each scan. */
 const ANSWERS_MAX = 1_000
-/** If RANDOMKEY has found a deleted key this many times, few keys are left, and all are listed. */
+/** After RANDOMKEY has drawn this many deleted keys, few keys are left, so it lists them all. */
 const RANDOM_TRIES_MAX = 4
 const SCANS: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey'])
 const ALL = Buffer.from('*')
-/** Nodes of earlier releases send and look for this text too. */
+/** Do not change this text: nodes of earlier releases send it and look for it. */
 const WITHIN = 'cannot be called from a script within a transaction'
 
 export interface ScanCall {
   readonly spec: Pick<CommandSpec, 'name' | 'run'>
   readonly args: readonly Buffer[]
   readonly keyspace: ClientKeyspace
-  /** Calls of RANDOMKEY with different numbers get replies of their own. */
+  /** Distinguishes calls of RANDOMKEY, so that each gets its own reply. */
   readonly number: number
 }
 
@@ -41,7 +41,7 @@ export function isScan(spec: CommandSpec): boolean {
   return SCANS.has(spec.name)
 }
 
-/** Stops a program, because it needs a reply that is not there yet. */
+/** Thrown to stop a program that needs the reply to a scan that has not run yet. */
 export class ScanNeeded extends NodeRefusal {
   constructor(
     readonly scans: TransactionScans,
@@ -51,10 +51,7 @@ export class ScanNeeded extends NodeRefusal {
   }
 }
 
-/**
- * @returns a function that fetches the reply for which a program has stopped; undefined if it has
- *   failed for another reason.
- */
+/** If `error` is a `ScanNeeded`, returns a function that fetches the missing reply. */
 export function supplyScan(session: RespSession, error: Error): (() => Promise<void>) | undefined {
   if (!(error instanceof ScanNeeded)) return undefined
   invariant(!error.scans.has(error.call), 'a program stops once for each reply')
@@ -62,15 +59,15 @@ export function supplyScan(session: RespSession, error: Error): (() => Promise<v
 }
 
 /**
- * Checks the error of another node that has run a script.
- * @throws NotForwarded if the script needed a reply that the other node could not fetch. Then this
- *   node must run it. Otherwise the error itself.
+ * Rethrows the error of a script that was forwarded to another node.
+ * @throws NotForwarded instead if the script needed a scan, which the other node could not run.
+ * This node must then run the script itself.
  */
 export function checkAnswered(error: Error): never {
   throw error instanceof ReplyError && error.message.includes(WITHIN) ? new NotForwarded() : error
 }
 
-/** The replies to the scans of one program. Equal calls share one. */
+/** The replies to the scans of one program. Identical calls share a reply. */
 export class TransactionScans {
   private readonly answers = new Map<string, Reply>()
 
@@ -78,7 +75,7 @@ export class TransactionScans {
     return this.answers.has(nameOf(call))
   }
 
-  /** Runs the command, and keeps its reply or its own error. @throws if the node refuses it. */
+  /** Runs a scan and stores its reply or command error. @throws if the node refuses the scan. */
   async fetch(session: RespSession, call: ScanCall): Promise<Reply> {
     if (this.answers.size >= ANSWERS_MAX) {
       throw ownRefusal(`a script or MULTI may scan keys ${ANSWERS_MAX} times; use a larger COUNT`)
@@ -144,21 +141,21 @@ class OwnChanges {
     return this.keys.hasChanged(key) && this.keys.find(key) === undefined
   }
 
-  /** For DBSIZE. Other clients may have changed the same keys since they were counted. */
+  /** Adjusts DBSIZE. Other clients may have changed the same keys since they were counted. */
   count(before: number): number {
     const changed = this.visible(this.keys.changedKeys)
     const deleted = changed.filter((key) => this.keys.find(key) === undefined)
     return Math.max(0, before + this.visible(this.keys.newKeys).length - deleted.length)
   }
 
-  /** For KEYS. */
+  /** Adjusts the reply of KEYS. */
   list(before: readonly Buffer[], pattern: Buffer): readonly Buffer[] {
     const glob = new Glob(pattern)
     const changed = this.visible(this.keys.changedKeys)
     return this.merge(before, changed, (key) => glob.matches(withoutKeyspace(key)))
   }
 
-  /** For SCAN. A page holds whole partitions, from the cursor up to the next one. */
+  /** Adjusts a page of SCAN, which holds the partitions from `cursor` up to `next`. */
   page([next, before]: [string, Buffer[]], [cursor, ...args]: readonly Buffer[]): Reply {
     const { glob, type } = parseScanOptions(args)
     const { partitionBits } = this.caller.gateway.node.view.table
@@ -175,7 +172,7 @@ class OwnChanges {
     return [next, names]
   }
 
-  /** Returns the names that are left, and those of the changed keys that exist and belong there. */
+  /** Returns `before` without deleted keys, plus the `changed` keys that exist and belong. */
   private merge(
     before: readonly Buffer[],
     changed: readonly Buffer[],
@@ -192,7 +189,7 @@ class OwnChanges {
     ]
   }
 
-  /** Returns those of the keys that a scan by this client would return. */
+  /** Returns the keys that a scan by this client would show. */
   private visible(keys: Iterable<Buffer>): Buffer[] {
     const { permissions } = this.caller.login
     const { prefix } = this.keyspace

@@ -34,7 +34,7 @@ interface Queued {
   /** The permissions with which the command was checked when it was queued. */
   readonly permissions: Permissions
   readonly keyspace: ClientKeyspace
-  /** See `Transaction.level`. */
+  /** The value of `Transaction.level` when the command was queued. */
   readonly level: ConsistencyCode | undefined
 }
 
@@ -43,21 +43,21 @@ type Watched = ReadonlyMap<string, string>
 
 /** The commands of one transaction have at most this many bytes. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024
-/** A transaction with more bytes of arguments waits until the node has memory to run it. */
+/** A transaction whose arguments exceed this size waits until the node has memory to run it. */
 const LARGE_BYTES = 64 * 1024
-/** A queued command takes this much memory, and so does each argument besides its bytes. */
+/** The memory overhead of each queued command and of each of its arguments. */
 const PART_BYTES = 112
 /**
- * The arguments of this many commands are kept as they are. They are parts of Node's pool, and each
- * may keep 8 KiB of it, so those of further commands are copied to the transaction's own pages.
+ * Arguments are slices of Node's buffer pool, and each may keep 8 KiB alive. So after this many
+ * commands, arguments are copied to the transaction's own pages.
  */
 const UNCOPIED_MAX = 8
 const PAGE_BYTES = 8 * 1024
-/** A reply of this size is always kept, because an error would take as much memory. */
+/** A reply up to this size is always kept, because an error would take as much memory. */
 const SMALL_REPLY_BYTES = 256
 /**
- * These commands cannot be part of a transaction, nor wait for its commit. They change what later
- * commands may do or will find, or show what the replicas have stored so far.
+ * Commands that can neither be part of an atomic transaction nor be postponed until after its
+ * commit. They change what later commands may do or will find, or show what replicas have stored.
  */
 const BARRIERS: ReadonlySet<string> = new Set([
   'flushdb',
@@ -74,7 +74,7 @@ const DROPPED = new ReplyError(
 
 /** The commands between MULTI and EXEC. */
 export class Transaction {
-  /** Whether a command was refused when it was queued. Then none of them is run. */
+  /** Whether a command was refused when it was queued. If so, EXEC runs no command. */
   isAborted = false
   /** The level of the next command, if a queued CASSIO.CONSISTENCY has chosen one. */
   level: ConsistencyCode | undefined
@@ -87,7 +87,7 @@ export class Transaction {
   private page: Buffer | undefined
   private pageAt = 0
 
-  /** @param keyspace That of the next command. A queued SELECT changes it. */
+  /** @param keyspace The keyspace of the next command. A queued SELECT changes it. */
   constructor(
     private readonly account: ClientAccount,
     public keyspace: ClientKeyspace,
@@ -114,14 +114,14 @@ export class Transaction {
     })
   }
 
-  /** Call it when a command was refused. The others are dropped, because they will never run. */
+  /** Call this when a command was refused. The queued commands are dropped: they will never run. */
   abort(): void {
     this.isAborted = true
     this.queue.length = 0
     this.release()
   }
 
-  /** Stops counting the commands. May be called twice. */
+  /** Returns the commands' memory to `account`. May be called twice. */
   release(): void {
     this.account.give(this.takenBytes)
     this.takenBytes = 0
@@ -129,7 +129,7 @@ export class Transaction {
 
   private copyOf(arg: Buffer): Buffer {
     const { length } = arg
-    // Larger arguments are not in the pool.
+    // Node does not pool buffers of this size, so they keep no other memory alive.
     if (length >= PAGE_BYTES / 2) return arg
     if (this.page === undefined || this.pageAt + length > PAGE_BYTES) {
       this.page = Buffer.allocUnsafeSlow(PAGE_BYTES)
@@ -180,7 +180,7 @@ export class Transaction {
 
   private async runInTurn(session: RespSession, watched: Watched): Promise<Reply> {
     const { largeTransactions, deadlineMs } = session.gateway
-    // EXEC has just released the commands. They count again for as long as they wait.
+    // EXEC has just released the commands' memory. Charge it again while they wait.
     this.account.take(this.bytes, 'split the transaction')
     try {
       await largeTransactions.enter(this.bytes, deadlineMs)
@@ -204,7 +204,7 @@ export class Transaction {
     const names = [...watched.keys()].map((name) => Buffer.from(name, 'latin1'))
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
-    // A transaction has one level. The first that it has chosen for a command on keys counts.
+    // A transaction has one consistency level: the first chosen for a command on keys.
     const level = parsed.find((each) => each.level !== undefined)?.level ?? session.level
     const forwarder = (deadlineMs: number, keys: readonly Buffer[]) =>
       forwardAll(session, parsed, watched, level, deadlineMs, keys)?.then((replies) => {
@@ -257,7 +257,7 @@ export class Transaction {
     return replies
   }
 
-  /** Returns the scans that a command on keys follows. Later ones can run after the commit. */
+  /** Returns the scans that precede a command on keys. Later scans can run after the commit. */
   private scansAmongKeys(): ScanCall[] {
     const scans: ScanCall[] = []
     for (let number = this.queue.findLastIndex(isOnKeys) - 1; number >= 0; number -= 1) {
@@ -313,7 +313,7 @@ function isOnKeys({ command: { spec } }: Queued): boolean {
   return spec.plan !== undefined || spec.multiKey !== undefined
 }
 
-/** For `respAtomicOnly`. @throws ReplyError EXECABORT if other clients could come between. */
+/** Enforces `respAtomicOnly`. @throws ReplyError EXECABORT if the queue cannot be isolated. */
 function checkIsolated(queue: readonly Queued[], isAtomic: boolean): void {
   const outside = queue.find(
     (each) => !isOnKeys(each) && (isAboutKeys(each.command) || each.command.spec.alone === true),
@@ -327,9 +327,9 @@ function checkIsolated(queue: readonly Queued[], isAtomic: boolean): void {
 }
 
 /**
- * Runs scans before the transaction, so that they do not use its time, and puts their operations
- * into `operations`.
- * @throws ReplyError EXECABORT if the node refuses one.
+ * Runs the scans before the transaction starts, so that they do not use up its time limit. Adds an
+ * operation to `operations` that returns each scan's reply.
+ * @throws ReplyError EXECABORT if the node refuses a scan.
  */
 async function addScans(
   session: RespSession,
@@ -360,7 +360,7 @@ function parseOperation(
   try {
     return operationOf(command, session, args)!
   } catch (error) {
-    // A replica of Redis, too, refuses only the script that writes.
+    // As on a Redis replica, only the script that writes fails, not the whole transaction.
     if (error === READ_ONLY_ERROR) return replyErrorOf(READ_ONLY_ERROR)
     return isCommandError(error) ? error : abort(error)
   }
@@ -375,7 +375,7 @@ async function hasChanged(session: RespSession, watched: Watched): Promise<boole
   return names.some((name, i) => watched.get(name) !== stamps[i])
 }
 
-/** A command's keys were made whole when it was queued. @throws CassioError CASSIO_NO_KEYSPACE. */
+/** Throws CASSIO_NO_KEYSPACE if the command's keyspace was dropped since it was queued. */
 function checkKeyspace({ command, keyspace }: Queued): void {
   if (isAboutKeys(command)) keyspace.check()
 }
@@ -404,7 +404,7 @@ async function replyOf(
   }
 }
 
-/** The client must not repeat the whole transaction, because its other commands were done. */
+/** Returns one command's error in a form that clients do not retry: the other commands have run. */
 function partError(error: unknown): ReplyError {
   return unrepeatable(replyErrorOf(error as Error))
 }

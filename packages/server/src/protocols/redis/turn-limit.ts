@@ -2,7 +2,7 @@ import { nextTurn } from '@cassiopeia/env'
 import { CassioError, formatDuration } from '@cassiopeia/protocol'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 
-/** Atomic work is stopped after this long. It is the default time limit of a request. */
+/** An atomic transaction is stopped after this long, the default time limit of a request. */
 const ATOMIC_MS_MAX = 5_000
 
 /** Bounds how long the commands of one transaction keep a node from serving others. */
@@ -20,15 +20,14 @@ export class TurnLimit {
     return this.ports.turnClock.isOver(this.endMs)
   }
 
-  /** Resolves in the next turn of the event loop. */
   async yield(): Promise<void> {
     await nextTurn(this.ports.timers)
     this.endMs = this.ports.turnClock.endOfSlice(this.ports.time.refresh())
   }
 
   /**
-   * Call it between the commands of an atomic transaction, which cannot yield.
-   * @throws CassioError CASSIO_INVALID if they have taken too long.
+   * Call this between the commands of an atomic transaction, which cannot yield.
+   * @throws CassioError CASSIO_INVALID if the commands have taken too long.
    */
   check(): void {
     if (this.ports.time.refresh() - this.beganMs <= ATOMIC_MS_MAX) return

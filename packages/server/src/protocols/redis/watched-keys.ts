@@ -3,7 +3,7 @@ import type { ClientAccount } from '../../base/transport/client-budget'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { BlankKeys } from './blank-keys'
 
-/** A watched key takes this much memory besides its name: its version, and its entry in the map. */
+/** The memory that a watched key takes besides its name, for its version and its map entry. */
 const KEY_BYTES = 192
 
 /** The keys that a connection watches until its next EXEC. */
@@ -13,8 +13,8 @@ export class WatchedKeys {
   /** The keyspaces of the keys, by their ids. */
   readonly keyspaces = new Map<number, ClientKeyspace>()
   /**
-   * Whether a WATCH has failed. The next EXEC must not run without it: in Redis it cannot fail, so
-   * programs do not wait for its answer. A later WATCH is too late for what they have read since.
+   * Whether a WATCH has failed, so that the next EXEC must not run. Programs do not check WATCH's
+   * answer, since in Redis it cannot fail. A later WATCH does not cover what they read in between.
    */
   isIncomplete = false
   /** Set once a key without a value or a tombstone is watched. */
@@ -24,7 +24,7 @@ export class WatchedKeys {
   constructor(private readonly account: ClientAccount) {}
 
   /**
-   * Counts keys that are about to be watched, until `release`.
+   * Charges keys that are about to be watched to `account`, until `release`.
    * @throws as `ClientAccount.take`.
    */
   reserve(keys: readonly Buffer[]): void {

@@ -11,16 +11,16 @@ import { isKeyAt, keysOf } from './multi-key-command'
 import type { Request } from './protocol/plain-request'
 
 /**
- * Puts a client's requests into its keyspace. The keys among a request's words get the keyspace's
- * 18 bytes here, before the request is checked, queued, run or forwarded. Commands therefore know
- * only whole keys, and one that shows a key to its client calls `withoutKeyspace`. Pure.
+ * Turns the keys of a request into whole keys: the client's key after the 18-byte prefix of its
+ * keyspace. This happens before the request is checked, queued, run or forwarded. So commands see
+ * only whole keys, and call `withoutKeyspace` to show a key to the client. Pure.
  */
 
 /**
- * Returns a command's arguments with whole keys. Every request of a client or a script comes here
- * once, except for those of `KeyRequests`.
- * @throws CassioError CASSIO_INVALID if the request names a colocated key or spells out the bytes
- *   of a keyspace, whatever its user.
+ * Returns a command's arguments with whole keys. Every request of a client or a script passes
+ * through here exactly once, unless it takes the fast path, `KeyRequests`.
+ * @throws CassioError CASSIO_INVALID, for any user, if the request names a hidden colocated key or
+ * spells out the prefix of a keyspace.
  */
 export function withWholeKeys(
   keyspace: ClientKeyspace,
@@ -66,8 +66,8 @@ export function prefixOf(key: Buffer): Buffer {
 }
 
 /**
- * Returns a copy of a plain request whose keys are whole.
- * @param step The keys are the word 1, and from there on each word with this distance.
+ * Returns a copy of a fast-path request, with `prefix` in front of each key.
+ * @param step The keys are the words 1, 1 + step, 1 + 2 * step, and so on.
  * @returns undefined if a key is empty.
  */
 export function wholeRequest(prefix: Buffer, request: Request, step: number): Request | undefined {

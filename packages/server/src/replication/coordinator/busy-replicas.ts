@@ -6,20 +6,20 @@ import type { RemoteWrites } from './remote-writes'
 
 /** A store commits a batch within a few milliseconds, and then has space again. */
 const PAUSE_MIN_MS = 10
-/** Longer pauses would leave the space to newer writes, and to atomic operations. */
+/** After a longer pause, newer writes and atomic operations would have taken the space. */
 const PAUSE_MAX_MS = 80
 
 type Write = WriteOperation | MutationOperation
 
 /**
- * Sends writes and mutations again to replicas that had no space for them, in their store or on the
- * link to them. All coordinators, atomic operations, hints and repair share that space, so no limit
- * on one node's requests can keep it free.
+ * Retries writes and mutations on busy replicas: those that had no space for the write, in their
+ * store or on the link to them. All coordinators, atomic operations, hints and repair share that
+ * space, so no limit on one node's requests can keep it free.
  *
- * The cell keeps its stamp, and is sent only before its deadline. So for a replica the later copy
- * is the same as a first one that the network has delayed.
+ * The cell keeps its stamp, and is sent only before its deadline. So a replica cannot tell a retry
+ * from a first copy that the network has delayed.
  *
- * Rejected: a queue at the replica. It needs the memory that the replica lacks, while the
+ * Rejected: a queue at the replica. A queue needs the memory that the replica lacks, while the
  * coordinator holds the cell anyway.
  */
 export class BusyReplicas {
@@ -29,7 +29,7 @@ export class BusyReplicas {
   ) {}
 
   /**
-   * Begins a pause if busy replicas can still complete the level in time. The write is due then.
+   * Schedules a retry after a pause, if the busy replicas can still complete the level in time.
    * @returns whether the write goes on waiting.
    */
   awaits(write: Write): boolean {
@@ -39,7 +39,7 @@ export class BusyReplicas {
     const { time, random } = this.shared.ports
     const pauseMs = jitteredBackoffMs(core.pauses, PAUSE_MIN_MS, PAUSE_MAX_MS, random.unit())
     if (time.nowMs + 2 * pauseMs + write.distanceMs >= deadlineMs) {
-      // No time is left for another copy. The last answers may show that nothing was applied.
+      // No time is left for a retry. The pending answers may still prove that nothing was applied.
       return core.holding === 0 && core.pending !== 0
     }
     core.pause()
@@ -49,13 +49,13 @@ export class BusyReplicas {
 
   /**
    * Ends the pause, and sends the write to busy replicas in other datacenters.
-   * @returns the busy replicas nearby, as bits. The caller sends it to those.
+   * @returns the busy replicas of this datacenter, as bits. The caller sends them the write.
    */
   resume(write: Write): number {
     invariant(!write.acknowledged, 'an acknowledged write leaves hints instead')
     const { core, remote, deadlineMs } = write
     const busy = core.resume()
-    // The process may have been stopped meanwhile.
+    // The deadline may have passed, if the process was suspended during the pause.
     const replicas = this.shared.ports.time.nowMs < deadlineMs ? busy : 0
     if ((replicas & remote) !== 0) this.remote.sendAgain(write, replicas & remote)
     this.remote.watch(write, deadlineMs)

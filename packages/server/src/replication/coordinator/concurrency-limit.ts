@@ -1,21 +1,19 @@
 import { invariant } from '@cassiopeia/protocol'
 
 /**
- * Finds how many requests a node should have in progress. More would only wait in the sockets of
+ * Adapts the number of requests that a node has in progress. More would only wait in the sockets of
  * its replicas or for its disk, and be served when their deadlines have nearly passed.
  *
- * An answer is quick if it takes at most `QUEUE_MS` more than twice the base time, which is the time
- * that a request takes while there are few. So distant replicas and slow disks are no overload.
+ * The base time is the latency while few requests are in progress. An answer is quick if it takes
+ * at most twice the base time plus `QUEUE_MS`. So distant replicas and slow disks are no overload.
  *
- * - Each quick answer raises the limit by one, so it doubles in a round trip, as in TCP.
- * - Each slow answer lowers it by a half, unless a quick one has come lately. As in CoDel, only a
- *   queue that delays every request counts. Requests that wait for a lock lower nothing.
- * - While little of the limit is used, it returns to its resting value.
- *
- * Pure.
+ * - Each quick answer raises the limit by one, so the limit doubles in a round trip, as in TCP.
+ * - Each slow answer lowers the limit by 0.5, unless a quick answer has come lately. As in CoDel,
+ *   only a queue that delays every request counts, and not a wait for one lock.
+ * - While little of the limit is used, it returns to its resting value. The class is pure.
  */
 
-/** How long requests in progress may queue. A few of these fit in the SDK's 250 ms for a write. */
+/** The queueing delay that is tolerated: a fraction of the SDK's 250 ms for a write. */
 const QUEUE_MS = 50
 /** The lowest limit. A batch of this size still shares its system calls and syncs. */
 const LIMIT_MIN = 16
@@ -23,7 +21,7 @@ const LIMIT_MIN = 16
 const FEW = 32
 /** The limit grows only while at least this share of it is used. */
 const USED_SHARE = 1 / 4
-/** How much one answer counts in an average time. */
+/** The weight of the newest answer in the moving averages. */
 const NEWEST_SHARE = 1 / 8
 
 export class ConcurrencyLimit {
@@ -68,8 +66,8 @@ export class ConcurrencyLimit {
   }
 
   /**
-   * Lets a few more requests begin, because none is answered. Those in progress may wait for
-   * something that others do not need.
+   * Raises the limit a little when no request is answered at all. The requests in progress may be
+   * waiting for something that new requests do not need.
    */
   probe(inProgress: number): void {
     this.value = Math.max(this.value, inProgress + LIMIT_MIN)

@@ -72,10 +72,10 @@ export interface CoordinationPorts {
   readonly tracing?: Tracing | undefined
 }
 
-/** The wheel's interval. Deadlines and hedges may be noticed this much late. */
+/** The tick of the `DeadlineWheel`. Deadlines and hedges may be noticed this much late. */
 const TICK_MS = 5
 const WHEEL_SLOTS = 1024
-/** The share of the operations in flight, and of their bytes, that may be stalled. */
+/** Stalled requests (see `stall`) may use this share of the limits on operations and bytes. */
 const STALLED_SHARE = 1 / 4
 
 /** The state that reads and writes share: the operations in flight and their deadlines. */
@@ -92,9 +92,9 @@ export class Coordination {
   onOutdated: (view: ClusterView) => void = () => {}
   /** Where writes are kept for replicas that missed them. */
   hints: Pick<Hints, 'keep'> | undefined
-  /** Finishes plain reads and writes that have met a SERIAL operation. */
+  /** Finishes plain reads and writes that have run into an atomic operation on their key. */
   serial: SerialWrites | undefined
-  /** The requests that wait for another datacenter that is late, and their bytes. */
+  /** The number of stalled requests (see `stall`), and their bytes. */
   stalled = 0
   private stalledBytes = 0
   private readonly wheel: DeadlineWheel
@@ -123,10 +123,7 @@ export class Coordination {
     this.times = new RequestTimes(ports.clock, this.slow, this.hotKeys)
   }
 
-  /**
-   * Returns why this node must not give stamps now, if so: see `Stamper`. Checked at most once a
-   * millisecond.
-   */
+  /** Returns an error if the `Stamper` must not give stamps now. Cached for a millisecond. */
   stampRefusal(): CassioError | undefined {
     this.judgeClock()
     return this.refusal
@@ -139,10 +136,7 @@ export class Coordination {
     this.judgedMs = nowMs
   }
 
-  /**
-   * @returns whether this node serves, and can take `bytes` more. If not, the requester has been
-   * answered.
-   */
+  /** Whether the node can take a request of `bytes` now. If not, the requester gets an error. */
   admits(
     requester: Requester,
     token: number,
@@ -166,7 +160,7 @@ export class Coordination {
   }
 
   /**
-   * Whether a request should wait, because those in flight leave too few bytes for it.
+   * Whether a request should wait, because the requests in flight leave too few bytes for it.
    * @param comingBytes The bytes of other requests that may be about to begin.
    */
   isFullFor(bytes: number, comingBytes: number): boolean {
@@ -191,7 +185,7 @@ export class Coordination {
     return new CassioError('CASSIO_OVERLOADED', message)
   }
 
-  /** Answers a request that is not begun. */
+  /** Fails a request that has not begun. */
   refuse(
     requester: Requester,
     token: number,
@@ -203,12 +197,11 @@ export class Coordination {
     requester.onFailed(token, error)
   }
 
-  /** Returns the span of a request that is traced. */
   spanOf(requester: Requester, token: number): Span | undefined {
     return this.ports.tracing === undefined ? undefined : requester.spanOf?.(token)
   }
 
-  /** Counts a request that has been answered. */
+  /** Records the outcome and latency of an answered request. */
   note(
     requester: Requester,
     verb: Verb,
@@ -220,7 +213,7 @@ export class Coordination {
     if (requester !== BACKGROUND) this.times.end(verb, level, outcome, startedMs, distanceMs)
   }
 
-  /** Reports an operation that has been answered, if it took too long. */
+  /** Reports an answered operation as a slow request, if it took too long. */
   judge(operation: Operation, outcome: Outcome): void {
     const { requester, verb, level, startedMs } = operation
     const tookMs = this.ports.time.nowMs - startedMs
@@ -229,8 +222,8 @@ export class Coordination {
   }
 
   /**
-   * Returns a requester for a request that continues as an atomic operation. It counts the request
-   * when that operation has ended.
+   * Wraps the requester of a request that continues as an atomic operation. The wrapper records the
+   * request's latency when that operation ends.
    */
   timed(
     asked: Pick<Operation, 'requester' | 'verb' | 'level' | 'startedMs'>,
@@ -243,7 +236,7 @@ export class Coordination {
 
   /**
    * Sets the replicas that serve an operation.
-   * @param votes Whether it needs votes. A replica that only takes writes so far is then left out.
+   * @param votes Whether the operation reads. If so, a replica that is still copying is left out.
    */
   placeReplicas(
     operation: Operation,
@@ -261,15 +254,15 @@ export class Coordination {
     operation.distanceMs = 0
   }
 
-  /** Whether enough replicas are live. While replicas change, this includes the next ones. */
+  /**
+   * Whether enough replicas are live for the operation's level. While the partition moves, that
+   * must hold for both its present and its next replicas.
+   */
   isPossible({ members, view, quorum }: Operation): boolean {
     return quorum.joint.isMet(view.liveAmong(members))
   }
 
-  /**
-   * Another node knows that the replicas of an operation have changed. Requests the newer cluster
-   * map.
-   */
+  /** Requests the newer cluster map, after a replica has reported that ours is outdated. */
   awaitMap(operation: Operation): void {
     this.counters.outdatedRequests += 1
     this.onOutdated(operation.view)
@@ -289,9 +282,10 @@ export class Coordination {
   }
 
   /**
-   * Marks a request whose replicas in another datacenter are late. For some seconds after the link
-   * is cut, these still count as live. Stalled requests do not count at the `RequestGate`, and have
-   * a limit of their own, so that they keep no request waiting that this datacenter can serve.
+   * Marks a request as stalled: it waits for replicas in another datacenter that are late. Such
+   * replicas still count as live for some seconds after the link is cut. Stalled requests have a
+   * limit of their own and do not count at the `RequestGate`, so they do not hold up requests that
+   * this datacenter can serve.
    *
    * @returns false if too many are stalled. The caller lets the request time out now.
    */
@@ -338,7 +332,7 @@ export class Coordination {
     requester.onFailed(token, error)
   }
 
-  /** Keeps a cell of a write for each replica that has not confirmed the write. */
+  /** Stores `cell` as a hint for each replica that has not confirmed the write. */
   keepHints(write: WriteOperation | MutationOperation, cell: Buffer, at: number): void {
     const { core, members, view, row, partition } = write
     const { hints } = this
@@ -384,7 +378,7 @@ export class Coordination {
     })
   }
 
-  /** Starts the wheel's timer, unless it runs: `onDue` may have started it by `watch`. */
+  /** Starts the wheel's timer, unless `onDue` has already started it through `watch`. */
   private arm(): void {
     if (this.timer !== undefined || this.closed) return
     this.timer = this.ports.timers.after(TICK_MS, () => {
@@ -430,7 +424,7 @@ export function replicaCause(
   return { node, code: 'CASSIO_TIMEOUT', message: 'no answer' }
 }
 
-/** Returns an error about too few answers, whose message has the numbers. */
+/** Returns an error that says how many of the required replicas have answered. */
 export function shortfall(
   code: ErrorCode,
   what: string,
@@ -443,9 +437,9 @@ export function shortfall(
 }
 
 /**
- * Returns the code for a write that has failed. If its replicas refused for one reason and nothing
- * was applied, that reason is the code. If it reached all of them too late, its time limit was too
- * short, and the code is CASSIO_TIMEOUT even if it is unknown whether the write was applied.
+ * Chooses the error code of a failed write. If all replicas refused for the same reason and nothing
+ * was applied, that reason is the code. If all of them timed out, the code is CASSIO_TIMEOUT, even
+ * if the write may have been applied. In other cases it is `otherwise`.
  */
 export function failureCode(
   otherwise: ErrorCode,

@@ -22,10 +22,14 @@ import { SliceCoordinator } from './slice-coordinator'
 import { WriteCoordinator } from './write-coordinator'
 
 /**
- * Serves requests of clients. `WriteCoordinator` and `ReadCoordinator` do the work, each around a
- * pure core (`write-core`, `read-core`). `Coordination` holds what they share, and `RequestGate`
- * decides when requests begin. `MutationCoordinator` and `SliceCoordinator` do the same for several
- * cells of one partition. This class passes answers of replicas to their operations.
+ * Coordinates plain (not atomic) requests: sends each to the key's replicas, and answers the client
+ * once the consistency level is met. This class routes the replicas' answers to its parts:
+ *
+ * - `WriteCoordinator` and `ReadCoordinator` serve one key. Each does the I/O around a pure core
+ *   that decides. Read `write-core.ts` and `read-core.ts` first.
+ * - `MutationCoordinator` writes, and `SliceCoordinator` reads, several cells of one partition.
+ * - `Coordination` holds what they share: the operations in flight and their deadlines.
+ * - `RequestGate` makes new requests wait while the node is overloaded.
  */
 export class Coordinator {
   readonly shared: Coordination
@@ -71,7 +75,7 @@ export class Coordinator {
       mutate: (...request) => this.mutations.mutate(...request),
     }
     const { times, operations } = this.shared
-    // Slices and mutations belong to requests that `times` counts.
+    // Slices and mutations are left out: they are parts of requests that `times` counts.
     const inProgress = () =>
       this.begun -
       operations.partitionOperations -
@@ -82,7 +86,7 @@ export class Coordinator {
     times.onAnswered = (...answers) => this.gate.onAnswered(...answers)
   }
 
-  /** Requests in flight, including those that wait for their turn. */
+  /** Requests in flight, including those that wait at the gate. */
   get size(): number {
     return this.begun + this.gate.waiting
   }
@@ -96,7 +100,7 @@ export class Coordinator {
     return this.size - this.writes.lingering - this.mutations.lingering
   }
 
-  /** Uses a cluster map from now on. Requests whose replicas have changed by it begin anew. */
+  /** Switches to a new cluster map. Requests whose replicas have changed start again. */
   setView(view: ClusterView): void {
     const { shared } = this
     const { epoch } = shared.keyspaces
@@ -139,8 +143,8 @@ export class Coordinator {
   }
 
   /**
-   * Handles the WRITE_ACK in a RELAY_ACK. It counts for `seat`, and never for the receiver that has
-   * passed it on, whose own write may have failed.
+   * Handles a WRITE_ACK that `receiver`, the relay in another datacenter, has passed on from the
+   * replica `seat`. The answer never counts for the relay, whose own write may have failed.
    */
   onRelayedAck(receiver: number, seat: number, buffer: Buffer, from: number, to: number): void {
     if (buffer[from + ReplicaAnswer.outcome] !== ReplicaOutcome.lost) {

@@ -3,12 +3,12 @@ import { invariant } from '@cassiopeia/protocol'
 const NONE = -1
 
 /**
- * A coarse timer for many slots. To add or remove a slot changes only a few words of memory. Pure:
- * the owner needs a single timer of its own, and asks which slots are due.
+ * A hashed timing wheel: a coarse timer for many slots. Adding or removing a slot changes only a
+ * few words of memory. Pure: the owner runs a single timer, and asks which slots are due.
  *
- * Each slot is in the wheel once at most, in the list of the tick at which it is due. If that is
- * more than one turn of the wheel away, the slot goes into the last list, and from there into the
- * wheel again.
+ * Each slot is in the wheel once at most, in the list of the tick at which it is due. If that tick
+ * is more than one turn of the wheel away, the slot goes into the furthest list, and is inserted
+ * again when that list is visited.
  *
  * @see Varghese and Lauck, "Hashed and Hierarchical Timing Wheels", SOSP 1987, scheme 6.
  */
@@ -16,10 +16,7 @@ export class DeadlineWheel {
   size = 0
   /** The first slot of each tick's list; NONE if it is empty. */
   private readonly heads: Int32Array
-  /**
-   * For each slot: its neighbours in the list, the list's number (NONE if it is in no list), and
-   * its tick.
-   */
+  /** By slot: its neighbours in its list, the list's number (or NONE), and its due tick. */
   private next = new Int32Array(0)
   private previous = new Int32Array(0)
   private lists = new Int32Array(0)
@@ -38,9 +35,7 @@ export class DeadlineWheel {
     this.tick = Math.floor(nowMs / tickMs)
   }
 
-  /**
-   * Makes `slot` due at the first tick that is not before `dueMs`. This replaces an earlier time.
-   */
+  /** Makes `slot` due at the first tick from `dueMs` on. Replaces the slot's previous time. */
   add(slot: number, dueMs: number): void {
     if (slot >= this.lists.length) this.grow(slot)
     if (this.lists[slot] !== NONE) this.remove(slot)

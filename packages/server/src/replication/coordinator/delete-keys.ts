@@ -18,18 +18,16 @@ import { isWeak, quorumAbove } from '../../cluster/topology/row-levels'
 import type { Coordinator } from './coordinator'
 import type { Requester } from './operation'
 
-/** At most this many deletes are in flight at a time. */
 const IN_FLIGHT_MAX = 256
 /** Keys in a page. The next page is fetched while these are deleted. */
 const PAGE_KEYS = 4_096
 
-/** The parts of the node that `deleteKeys` uses. */
 export interface DeleteKeysOwner {
   readonly coordinator: Coordinator
   nowMs(): number
   notFormed(): CassioError
   call(method: string, params: unknown, deadlineMs: number, login: Login): Promise<unknown>
-  /** The scan is the node's own. The caller's permission must have been checked before. */
+  /** The scan uses the node's own login, so the client's permission must be checked before. */
   readonly access: { readonly own: Login }
 }
 
@@ -38,7 +36,7 @@ export interface DeleteKeysOptions {
    * Only keys with this prefix are deleted. Without it, or if it is empty: all keys of the cluster.
    */
   readonly prefix?: Buffer
-  /** The level of the scan and of the deletes. One below a quorum is raised: `quorumAbove`. */
+  /** The level of the scan and of the deletes. A weaker level is raised to a quorum. */
   readonly level: ConsistencyCode
   /**
    * The time limit for each page of the scan and for each delete. The whole call may take longer.
@@ -154,7 +152,7 @@ class Deletes implements Requester {
 
   private onAnswer(): void {
     this.inFlight -= 1
-    // If an answer comes while `askMore` is still running, its loop continues by itself.
+    // If an answer comes synchronously, the loop in `askMore` is still running and goes on.
     if (!this.isAsking) this.askMore()
   }
 

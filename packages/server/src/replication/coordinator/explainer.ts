@@ -29,7 +29,7 @@ import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
 import { leadingMember } from '../../cluster/topology/leadership'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 
-/** This node's progress in comparing replicas. */
+/** How far repair has got on this node, by partition. */
 export interface ProofSource {
   provenMs(partition: number): number
   verifiedState(partition: number): VerifiedState | undefined
@@ -49,7 +49,7 @@ interface Ballot {
   readonly latencyMs: number
 }
 
-/** Collects the votes of all replicas on one key, and describes them. It repairs nothing. */
+/** Serves `explain`: asks all replicas which version of a key they hold. It repairs nothing. */
 export class Explainer {
   constructor(
     private readonly store: CellStore,
@@ -58,7 +58,7 @@ export class Explainer {
     private readonly ports: ExplainerPorts,
   ) {}
 
-  /** Returns this node's own vote. */
+  /** Returns this node's vote: which version of the key it holds. */
   async vote(view: ClusterView, key: Buffer): Promise<VoteResult> {
     const hash = keyHash(key, 0, key.length)
     const partition = partitionOfKeyAt(key, 0, key.length, hash, view.table.partitionBits)

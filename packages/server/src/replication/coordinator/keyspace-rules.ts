@@ -17,12 +17,12 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Whether a keyspace is still the one that a client has chosen. A client finds an id by a name or a
- * number, in the map of some epoch. The id outlives the name: after `undrop --as` it serves again,
- * while the name may be that of another keyspace. For this client it then stays dropped.
+ * Whether a keyspace is still the one that a client chose by name or number, in the cluster map of
+ * `epoch`. A keyspace's id outlives its name: after `undrop --as` the id serves again, while the
+ * old name may belong to another keyspace. For this client the keyspace then stays dropped.
  *
- * This rule judges all protocols. The SDK sends its epoch, a `ClientKeyspace` keeps that of Redis
- * or HTTP, and a request in progress keeps `KeyspaceRules.epoch`, because its node may be behind.
+ * All protocols use this rule. The SDK sends its epoch; `ClientKeyspace` keeps the epoch for Redis
+ * and HTTP; a running request keeps `KeyspaceRules.epoch`, because its node's map may be behind.
  */
 export function servesSince({ isDropped, renamedEpoch = 0 }: Keyspace, epoch: number): boolean {
   return isDropped !== true && renamedEpoch <= epoch
@@ -35,13 +35,13 @@ export function epochIn(params: unknown): number | undefined {
 }
 
 /**
- * Applies the settings of keyspaces to the requests that this node coordinates. Each method takes a
- * key as it is stored, and costs one comparison for nearly all keys of keyspace 0.
+ * Applies the settings of keyspaces to the requests that this node coordinates. Keys are in their
+ * stored form, with the keyspace's prefix. Nearly all keys of keyspace 0 cost only one comparison.
  */
 export class KeyspaceRules {
   /** Returns the size of a keyspace with a quota, as the nodes have last reported it. */
   sizeOf: (id: number) => number = () => 0
-  /** The epoch of the map from which this node has its keyspaces; 0 until it has had one. */
+  /** The epoch of the cluster map that these keyspaces were taken from; 0 before the first. */
   epoch = 0
   private map: Pick<ClusterMap, 'keyspaces'> = {}
   private byNumber: (Keyspace | undefined)[] = []
@@ -93,7 +93,7 @@ export class KeyspaceRules {
     if (refusal !== undefined) throw refusal
   }
 
-  /** Why a set of this key is refused: its keyspace is above its quota. */
+  /** Returns CASSIO_QUOTA if the key's keyspace is above its quota. */
   quotaRefusalOf(bytes: Uint8Array, from = 0, to: number = bytes.length): CassioError | undefined {
     const keyspace = this.ofUserKey(bytes, from, to)
     if (keyspace?.quotaBytes === undefined) return undefined
@@ -122,7 +122,7 @@ export class KeyspaceRules {
     if (refusal !== undefined) throw refusal
   }
 
-  /** The time to live of a value that is set without one; 0: it does not expire. */
+  /** The default time to live of the key's keyspace; 0 if values do not expire. */
   ttlOf(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
     return this.ofUserKey(bytes, from, to)?.ttlMs ?? 0
   }
@@ -135,8 +135,8 @@ export class KeyspaceRules {
   }
 
   /**
-   * Like `expiryOf`, for the SDK's calls. These name no expiry by 0, and "never" by a time to live
-   * of Infinity.
+   * Like `expiryOf`, for the SDK's calls. There an `expiryMs` of 0 asks for the keyspace's default,
+   * and a `ttlMs` of Infinity means that the value never expires.
    */
   givenExpiryOf(
     key: Uint8Array,

@@ -17,20 +17,25 @@ import type { MutationOperation } from './operation'
 import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 
-/** A mutation keeps its stamps, so the limit of a replica that refuses it is of no use. */
+/**
+ * A dummy for the stamp that comes with a replica's refusal. A plain write would be restamped above
+ * that stamp, but a mutation keeps its stamps.
+ */
 const NO_LIMIT = Buffer.alloc(STAMP_BYTES)
-/** The most acknowledged mutations that wait for a replica. Beyond it, that one gets hints. */
+/** The most mutations that may linger. Beyond that, replicas that are late get hints. */
 export const LINGERING_MAX = 4_096
-/** The share of `operationBytesMax` that they may hold. */
+/** The share of the coordinator's operations and bytes that lingering mutations may hold. */
 const LINGERING_SHARE = 1 / 8
 
 /**
- * Serves mutations: sends the cells to every replica as one message, and answers when the level is
- * reached. A mutation lingers until every replica has answered or its deadline has passed.
+ * Serves mutations: writes of several cells of one partition. Sends the cells to every replica as
+ * one message, and answers when the consistency level is reached. The mutation then lingers: it
+ * stays in flight until every replica has answered or its deadline has passed.
  *
- * A replica that has missed it then gets an ordinary hint for each cell. So it may have only some
- * of the cells for a while, as after repair, which copies single cells too. Rejected: one hint for
- * the whole mutation. It needs a format of its own, and readers could still not rely on it.
+ * A replica that has missed the mutation gets an ordinary hint for each cell. So the replica may
+ * have only some of the cells for a while, as after repair, which copies single cells too.
+ * Rejected: one hint for the whole mutation. That needs a format of its own, and repair would still
+ * show readers a part of a mutation.
  */
 export class MutationCoordinator {
   /** Acknowledged mutations that still wait for some replica, and their bytes. */
@@ -80,7 +85,7 @@ export class MutationCoordinator {
     })
   }
 
-  /** Sends the cells to the current replicas, because they have changed. */
+  /** Sends the cells again, because the partition's replicas have changed. */
   replan(write: MutationOperation): void {
     const { shared } = this
     if (write.acknowledged) return
@@ -91,7 +96,6 @@ export class MutationCoordinator {
     this.send(write)
   }
 
-  /** Handles WRITE_ACK of a peer. */
   onAck(write: MutationOperation, member: number, buffer: Buffer, from: number): void {
     const replica = write.replicaOf(member)
     if (replica < 0) return
@@ -144,7 +148,7 @@ export class MutationCoordinator {
     this.sendNearby(write, ~remote)
   }
 
-  /** Sends the cells to these replicas of this datacenter, and takes the next step. */
+  /** Sends the cells to `replicas` (as bits), which are in this datacenter. */
   private sendNearby(write: MutationOperation, replicas: number): void {
     const { core, view, members, partition, cells } = write
     members.forEach((member, replica) => {
@@ -175,7 +179,7 @@ export class MutationCoordinator {
       if (core.pending === 0) this.settle(write)
     } else if (core.isReached) this.acknowledge(write)
     else if ((core.busy !== 0 && this.busy.awaits(write)) || core.mayReach) return
-    // The mutation begins anew with the newer map.
+    // The mutation starts again when the newer map arrives.
     else if (core.isOutdated) this.shared.awaitMap(write)
     else this.giveUp(write, 'CASSIO_FAILED')
   }
@@ -215,11 +219,11 @@ export class MutationCoordinator {
       causes.push(replicaCause(view, member, core.outcomeOf(replica)))
     })
     const isUnknown = write.isSpread || core.mayBeApplied()
-    // A cutoff never falls, so with these stamps that replica is lost for every later attempt.
+    // A repair cutoff never falls, so that replica will refuse these stamps on every retry too.
     const isBelowCutoff = causes.some(({ code }) => code === 'CASSIO_STAMP_OLD')
     const code = isBelowCutoff ? 'CASSIO_STAMP_OLD' : failureCode(reason, causes, isUnknown)
     const details = { applied: isUnknown ? 'unknown' : 'none', causes } as const
-    // A mutation reported as not applied never takes effect.
+    // No hints otherwise: a mutation that is reported as not applied must never take effect.
     if (isUnknown) this.keepHints(write)
     const error = shortfall(code, 'acknowledged the write', core.received, required, details)
     this.shared.fail(write, error)

@@ -19,9 +19,8 @@ export class OperationTable {
   private readonly freeSlices: SliceOperation[] = []
   private readonly freeMutations: MutationOperation[] = []
   private lastSerial = 0
-  /** Operations in flight. */
   size = 0
-  /** The slices and mutations among them. */
+  /** How many of the operations in flight are slices and mutations. */
   partitionOperations = 0
 
   /** Returns the next sequence number. It is never 0, and repeats only after 2³² - 1 calls. */
@@ -77,7 +76,6 @@ export class OperationTable {
       : undefined
   }
 
-  /** Returns the operation in a slot that is in use. */
   at(slot: number): Operation {
     const operation = this.slots[slot]!
     invariant(operation.serial !== 0, 'only operations in flight come due')

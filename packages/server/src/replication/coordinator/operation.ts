@@ -17,20 +17,17 @@ import type { SliceCore } from './slice-core'
 import { WriteCore } from './write-core'
 
 /**
- * The source of a request, which gets exactly one answer. `token` is the number that it gave with
- * the request.
+ * Receives exactly one answer for each request. `token` is the number that the requester passed
+ * with the request.
  */
 export interface Requester {
-  /**
-   * Cells of SERIAL operations are returned with their record. Other requesters get a copy without
-   * it.
-   */
+  /** If set, a cell of an atomic operation keeps its `SerialRecord`. By default it is removed. */
   readonly readsRecords?: boolean
-  /** If set, `onFound` also gets tombstones and expired cells, unless a round has served the read. */
+  /** If set, `onFound` also gets tombstones and expired cells, unless Paxos served the read. */
   readonly readsRemovals?: boolean
   /**
-   * If set, a write that lacks answers of replicas at its deadline goes on waiting for them. This is
-   * called then, with the error that the write would have had. Its answer follows.
+   * If set, a write that still lacks answers at its deadline goes on waiting for them. This is
+   * called at the deadline, with the timeout error. `onWritten` or `onFailed` follows later.
    */
   readonly onOverdue?: ((token: number, error: CassioError) => void) | undefined
   /** Returns the span of a request that is traced. */
@@ -67,11 +64,11 @@ const NO_MEMBERS: readonly number[] = Object.freeze([])
 
 /**
  * A request that is being served. Operations are pooled: an instance keeps its slot for ever, and
- * gets a new serial for each request.
+ * gets a new serial number for each request.
  */
 export abstract class Operation {
   abstract readonly verb: Verb
-  /** 0 while the slot is free. */
+  /** The request's serial number (unrelated to the level SERIAL); 0 while the slot is free. */
   serial = 0
   /**
    * Identifies the current round of requests to replicas. An answer with another sequence is late.
@@ -80,7 +77,7 @@ export abstract class Operation {
   requester!: Requester
   token = 0
   view!: ClusterView
-  /** The partition's replicas. If these change, the operation begins anew. */
+  /** The partition's row of the cluster map. If the row changes, the operation starts again. */
   row!: Row
   level!: ConsistencyCode
   /** Defines how many of `members` must agree. */
@@ -90,10 +87,11 @@ export abstract class Operation {
   /** By the node's monotonic clock. */
   startedMs = 0
   deadlineMs = 0
-  /** How much the operation counts towards the coordinator's limit. */
+  /** Counts towards `operationBytesMax`. */
   bytes = 0
   /**
-   * Seats by replica index. This node is first if it votes. A node that joins the replicas is last.
+   * The replicas' seats (their numbers in the cluster map), by replica index. This node is first if
+   * it serves reads of the partition. A node that is joining the replicas is last.
    */
   members: readonly number[] = NO_MEMBERS
   /** The replicas in other datacenters, as bits. */
@@ -135,8 +133,8 @@ export abstract class Operation {
 export const PARTITION_OPERATIONS_MAX = 32_768
 
 /**
- * More than twice `operationsMax` and `PARTITION_OPERATIONS_MAX`, because each kind of operation
- * has separate slots.
+ * Exceeds twice `operationsMax` plus twice `PARTITION_OPERATIONS_MAX`, because each of the four
+ * kinds of operation has its own pool of slots.
  */
 const SLOTS = 2 ** 21
 
@@ -154,27 +152,30 @@ export function serialOf(ticket: number): number {
   return Math.floor(ticket / SLOTS)
 }
 
-/** How the current round of a write has gone to other datacenters: see `RemoteWrites`. */
+/**
+ * How a write's current round went to other datacenters. One replica in each, the receiver, relays
+ * the write to the others: see `RemoteWrites`.
+ */
 export class RemoteRoute {
-  /** The replicas whose answers come through another one, as bits. */
+  /** The replicas whose answers come through a receiver, as bits. */
   relayed = 0
-  /** By replica: the seat to which its write was sent last. */
+  /** By replica: the seat of the receiver through which its write was last sent. */
   readonly receivers: number[] = []
-  /** When the write is sent past receivers that are late. Usually never. */
+  /** When to bypass receivers that are late. Infinity unless the level needs their answers. */
   hedgeMs = Number.POSITIVE_INFINITY
-  /** The deadline for these replicas. */
+  /** The deadline for the replicas in other datacenters. */
   untilMs = 0
 }
 
 export class WriteOperation extends Operation {
   readonly verb = Verb.write
   readonly core = new WriteCore()
-  /** Made when the instance first has a replica in another datacenter. */
+  /** Created on the first write that has a replica in another datacenter. */
   route: RemoteRoute | undefined = undefined
   /** The buffer that contains the cell, usually the one in which it arrived. */
   cell!: Buffer
   cellAt = 0
-  /** The page of the coordinator's own memory that the cell lies in, if it does. */
+  /** The memory page that holds the cell, if the coordinator has allocated the cell itself. */
   page: MemoryPage | undefined
   rounds = 0
   /** The write's stamps in earlier rounds. */
@@ -185,7 +186,7 @@ export class WriteOperation extends Operation {
   isWaiting = false
   /** The requester has been answered, but some replicas have not answered yet. */
   acknowledged = false
-  /** The deadline for replicas to apply the write. After `deadlineMs` it gets no new stamp. */
+  /** The deadline for replicas to apply the write. Later than `deadlineMs` with `onOverdue`. */
   lastMs = 0
   /** The requester has been told that the deadline has passed. */
   isOverdue = false
@@ -198,7 +199,7 @@ export class WriteOperation extends Operation {
     return Buffer.from(cellKey(this.cell, this.cellAt))
   }
 
-  /** Lets go of the cell's memory, because the instance is kept. */
+  /** Releases the cell's memory, because the instance stays in the pool. */
   clear(): void {
     this.page?.release()
     this.page = undefined
@@ -219,7 +220,7 @@ export class ReadOperation extends Operation {
 
   keepKey(source: Buffer, from: number, to: number): void {
     this.keyBytes = to - from
-    // The buffer of a long key is not kept for the next one.
+    // A large buffer is not kept for the next read.
     const isUsual = this.keyBytes <= USUAL_KEY_BYTES
     if (this.key.length !== USUAL_KEY_BYTES || !isUsual) {
       this.key = Buffer.allocUnsafe(isUsual ? USUAL_KEY_BYTES : this.keyBytes)
@@ -234,7 +235,7 @@ const NO_SLICE: Slice = Object.freeze({ partition: 0, keys: NO_CELLS, ranges: NO
 
 /**
  * An operation on several cells of one partition. It is part of a client's request that is counted
- * elsewhere, and it ends a promise instead of answering a requester.
+ * elsewhere, and it resolves a promise instead of answering a `Requester`.
  */
 export abstract class PartitionOperation<Result> extends Operation {
   override requester: Requester = BACKGROUND
@@ -245,7 +246,7 @@ export abstract class PartitionOperation<Result> extends Operation {
     return NO_BYTES
   }
 
-  /** Drops all references to the request, because the instance is kept. */
+  /** Drops all references to the request, because the instance stays in the pool. */
   clear(): void {
     this.resolve = ignore
     this.reject = ignore

@@ -20,7 +20,6 @@ import { type SkippingCursor, SkippingMerge } from '@cassiopeia/storage'
 
 const NO_KEY = Buffer.alloc(0)
 
-/** The limits for a page of a scan. */
 export interface PageLimits {
   readonly cells: number
   readonly bytes: number
@@ -36,9 +35,12 @@ export interface MergeOptions {
   readonly withHidden: boolean
   /** Whether tombstones and expired cells are wanted. */
   readonly withDead?: boolean
-  /** The replicas have shown values, which the page must not have. */
+  /** The replicas have sent values, but the client wants only keys. */
   readonly dropsValues?: boolean
-  /** The decided versions of the keys that `findProposals` has returned, by their names. */
+  /**
+   * By key (as latin1): the cell to return instead of the merge's winner, for the keys that
+   * `findProposals` or `findHiddenWrites` have found.
+   */
   readonly decided: ReadonlyMap<string, Buffer> | undefined
 }
 
@@ -46,7 +48,7 @@ export interface MergeOptions {
  * Merges the pages of several replicas, and adds the newest version of each key to `page` if it is
  * live. Cells beyond `frontier` are left out, because some replica has not got that far. Pure.
  *
- * @returns the position of the last cell that was added, if others do not fit; `from` if none fits.
+ * @returns the cursor to continue at if `page` is full; undefined if all cells fit.
  */
 export function mergePages(
   shown: readonly PackedPage[],
@@ -68,7 +70,7 @@ export function mergePages(
     if (!withDead && isDead(buffer, at, wallMs)) continue
     if (!isScanned(buffer, at, withHidden)) continue
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
-    // Whether a locked cell is deleted or expired is visible only now.
+    // A transaction's lock hides whether the cell is deleted or expired, so check again.
     if (plain && !withDead && isDead(plain, 0, wallMs)) continue
     const isFull = page.count >= limits.cells
     // A page with a single cell may have any size.
@@ -84,10 +86,10 @@ export function mergePages(
 }
 
 /**
- * Finds the keys whose newest cell was written by an atomic operation, and may not have been
- * decided. The operation may still fail as not applied, so a scan must not return its cell. Pure.
+ * Finds the keys whose newest cell is a Paxos proposal that may not have been decided. Its atomic
+ * operation may still fail as "not applied", so a scan must not return that cell. Pure.
  *
- * @param isDecided Called with such a cell, and the number of replicas that have shown it.
+ * @param isDecided Called with such a cell, and the number of replicas that have returned it.
  * @returns the positions of the first `countMax` of these keys.
  */
 export function findProposals(
@@ -118,11 +120,11 @@ export function findProposals(
 }
 
 /**
- * Finds plain writes that the cell of an atomic operation would hide: they are newer than the key's
- * last change, and the round that has written the key again has not seen them. Outside the home
- * that may be a write which was acknowledged at LOCAL_QUORUM. Pure.
+ * Finds plain writes that lose the merge although they are the key's newest change. A Paxos round
+ * that has not seen such a write can write the old value again under a higher stamp. The write may
+ * have been acknowledged at LOCAL_QUORUM, outside the datacenters that run Paxos. Pure.
  *
- * @returns the newest such write of each key, by the key's name.
+ * @returns the newest such write of each key, by key (as latin1).
  */
 export function findHiddenWrites(shown: readonly PackedPage[]): Map<string, Buffer> {
   const found = new KeyMap<Buffer>()
@@ -171,10 +173,7 @@ function hasSerialCell({ cells }: PackedPage): boolean {
   return false
 }
 
-/**
- * Returns the first position at which some replica has stopped. Undefined if all have shown
- * everything.
- */
+/** Returns the earliest position at which a replica's page stops. Undefined if none does. */
 export function frontierOf(shown: readonly PackedPage[]): PackedPage['until'] {
   let frontier: PackedPage['until']
   for (const { until } of shown) {
@@ -198,7 +197,6 @@ function isBeyond(
   return compareKeyOf(cell, at, frontier.afterKey) > 0
 }
 
-/** Iterates over the cells of one page, which is in memory. */
 class PageCursor implements SkippingCursor {
   ended = true
   at = 0

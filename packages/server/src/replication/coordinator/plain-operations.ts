@@ -22,8 +22,8 @@ import type { SerialService } from '../paxos/serial-service'
 import type { Requester } from './operation'
 
 /**
- * Finishes plain reads and writes that have conflicted with a SERIAL operation. Each becomes a
- * SERIAL operation itself, whose round also completes the conflicting one.
+ * Finishes plain reads and writes that have conflicted with an atomic (SERIAL) operation. Each
+ * becomes an atomic operation itself, whose Paxos round also completes the conflicting operation.
  */
 
 export type SerialWrites = Pick<
@@ -42,7 +42,7 @@ export type SerialWrites = Pick<
   | 'isContended'
 >
 
-/** @param key A copy that is not changed any more. */
+/** @param key The caller must not change this buffer afterwards. */
 export function readAsSerial(
   serial: SerialWrites,
   key: Buffer,
@@ -66,18 +66,18 @@ export function readAsSerial(
 
 /** A plain write that continues as an atomic operation. */
 export interface PlainWrite {
-  /** A copy that is not changed any more. */
+  /** The caller must not change this buffer afterwards. */
   readonly cell: Buffer
   /**
-   * The stamps of the write's earlier attempts: if a SERIAL operation has built on one of them, the
-   * write is not repeated. A single stamp is instead the name of a write that another node may have
-   * applied under an unknown stamp.
+   * Keeps the write from being applied twice. A list holds the stamps of the write's earlier
+   * attempts: if an atomic operation has built on one of them, the write is not repeated. A single
+   * stamp is the token of a write that another node may have applied under an unknown stamp.
    */
   readonly tried: readonly StampText[] | StampText
   readonly requester: Requester
   readonly token: number
   readonly deadlineMs: number
-  /** How many replicas the write's level requires, for the answer. */
+  /** How many replicas the write's level requires. Reported in the answer. */
   readonly required: number
   /** The write's level, which may require more replicas than the majority that decides. */
   readonly level: ConsistencyCode
@@ -88,9 +88,9 @@ export function writeAsSerial(
   { cell, tried, requester, token, deadlineMs, required, level }: PlainWrite,
 ): void {
   const operation = (_keyState: KeyState, stamp: StampText) => effectOf(cell, stamp)
-  // An earlier attempt as a plain write may have reached a replica, hence `isRepeat`. Competing
-  // plain writes may take effect twice in any case, so it does no harm if the stamps have been
-  // forgotten: `mayRepeat`.
+  // `isRepeat`: an earlier plain attempt may have reached a replica. `mayRepeat`: the key may have
+  // forgotten those stamps, which is harmless, because competing plain writes may take effect twice
+  // anyway.
   const named = typeof tried === 'string' ? { tokens: [tried] } : { tokens: tried, mayRepeat: true }
   const options = { ...named, isRepeat: true, isPlain: true }
   const key = Buffer.from(cellKey(cell, 0))
@@ -122,18 +122,19 @@ export interface StampedWrite {
   readonly stamp: StampText
   readonly level: ConsistencyCode
   readonly deadlineMs: number
-  /** After this time the promised round is no longer expected. */
+  /** Until when to wait for the Paxos round that the replicas have promised. */
   readonly expectedMs: number
 }
 
 /**
- * Finds out what became of a write that promises have kept out, and that cannot get a newer stamp.
- * Sending it again would not help: a busy key always has a promise for its next round. That round
- * either finds the write on some replica and keeps it, or leaves a cell above it. So this waits for
- * that cell. If it does not come, an empty round takes its place, and promises nothing ahead.
+ * Finds out what became of a write that replicas refused because of a Paxos promise. The client
+ * chose the stamp, so the write cannot be restamped. Sending it again would not help either: a busy
+ * key always has a promise for its next round. That round either finds the write on some replica
+ * and keeps it, or leaves a newer cell. So this function waits for the round's cell. If none comes,
+ * it runs an empty round itself, which leaves no promise for a next round.
  *
- * Rejected: an empty round for each such write. Its promises keep out the next writes, which begin
- * rounds too. A stream of writes is then superseded for ever, although the value never changes.
+ * Rejected: an empty round for each such write. Its promises keep out the next writes, which then
+ * begin rounds too. A stream of writes is superseded for ever, although the value never changes.
  *
  * @returns undefined if the write is still undecided. Never rejects.
  */
@@ -170,7 +171,7 @@ function plainCellOf(key: Buffer, { value, changed }: KeyState): Buffer | undefi
   return cell
 }
 
-/** A plain write discards the key's fence, also when it is completed as an atomic operation. */
+/** Like any plain write, this one discards the key's fencing token. */
 function effectOf(cell: Buffer, stamp: StampText): Effect {
   const result: SerialAnswer = { applied: true, stamp }
   if (isTombstone(cell, 0)) return { next: null, result, fence: NEVER }

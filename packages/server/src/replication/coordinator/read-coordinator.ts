@@ -42,11 +42,12 @@ import {
 } from './read-replicas'
 
 /**
- * Serves reads: collects votes, asks further replicas when some are slow, and repairs before it
- * answers.
+ * Serves plain reads of one key: does the I/O for the steps that `ReadCore` chooses. It collects
+ * the replicas' votes (which version each holds), asks another replica if one is slow (a hedge),
+ * and repairs stale replicas before it answers.
  */
 export class ReadCoordinator implements ReadSink, RepairedReads {
-  /** The requester, the deadline and the level of the read that `atHand` is answering. */
+  /** The read that this node is answering synchronously from its own store, for `atHand`. */
   private reader = BACKGROUND
   private readerDeadlineMs = 0
   private readerLevel: ConsistencyCode = ConsistencyLevel.ONE
@@ -123,17 +124,14 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     if (isWeakRead) this.maybeRepairInBackground(deadlineMs, key, from, to, partition, hash)
   }
 
-  /**
-   * Whether a read needs one vote, and this node has one. Such a read is usually answered
-   * immediately.
-   */
+  /** Whether this node's own replica is enough. Such a read is usually answered immediately. */
   isLocalRead(partition: number, level: ConsistencyCode): boolean {
     const view = this.shared.view!
     return this.readsAtHand && isLocalRead(view, view.rowOf(partition), level)
   }
 
   /**
-   * Begins a read anew with the current replicas, because they have changed.
+   * Starts a read again, because the partition's replicas have changed.
    * @param epoch `KeyspaceRules.epoch` before the change.
    */
   replan(read: ReadOperation, epoch: number): void {
@@ -150,7 +148,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     this.start(read)
   }
 
-  /** @returns whether there are enough replicas. If not, the requester has been answered. */
+  /** @returns whether enough replicas are live. If not, the requester gets an error. */
   private start(read: ReadOperation): boolean {
     read.core.begin(read.members.length, read.quorum)
     if (this.shared.isPossible(read)) {
@@ -170,9 +168,9 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   /**
-   * A read below QUORUM compares few versions or none. So some of these keys are read again at
-   * QUORUM, in the background, which repairs differences. With datacenters they are read at
-   * LOCAL_QUORUM, and only if that needs no other datacenter.
+   * A read below QUORUM rarely notices stale replicas. So `readRepairPercent` of these keys are
+   * read again at QUORUM in the background, which repairs differences. With datacenters they are
+   * read at LOCAL_QUORUM, and only if that needs no other datacenter.
    */
   private maybeRepairInBackground(
     deadlineMs: number,
@@ -197,7 +195,6 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     })
   }
 
-  /** Handles READ_ACK of a peer. */
   onAck(read: ReadOperation, member: number, buffer: Buffer, from: number, to: number): void {
     const { core } = read
     const replica = read.replicaOf(member)
@@ -217,7 +214,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     }
   }
 
-  /** Finishes the read as a SERIAL operation, which settles the one in progress. */
+  /** Finishes the read as an atomic operation, which also completes the one it has run into. */
   finishAsSerial(read: ReadOperation): void {
     const { token, deadlineMs, level } = read
     const { serial, counters } = this.shared
@@ -275,8 +272,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   /**
-   * Asks the other replicas first. This node's own vote costs nothing, so it is taken when it is
-   * the last one missing. Its cell need not be copied if all votes agree.
+   * Asks the other replicas first, and this node's own replica last. If all votes agree, the local
+   * cell is then returned straight from the store, without a copy.
    */
   private askFirst(read: ReadOperation): void {
     const { serial } = read
@@ -294,7 +291,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     readOrShed(store, read.key, 0, read.keyBytes, read.partition, read.hash, sink, ticket)
   }
 
-  /** Asks one more of the wanted replicas. @returns false if no live one is left. */
+  /** Asks one more of the `wanted` replicas (as bits). @returns false if no live one is left. */
   private askRemote(read: ReadOperation, wanted: number): boolean {
     const { core, view } = read
     const replica = chooseRemote(read, wanted)
@@ -340,7 +337,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   /**
    * Asks other replicas until enough are asked for the level, counting this node's own vote.
-   * @returns whether there are enough. If not, the requester has been answered.
+   * @returns whether there are enough. If not, the read has been given up.
    */
   private askUntilPossible(read: ReadOperation): boolean {
     const { core, quorum } = read
@@ -384,7 +381,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     this.deliver(requester, token, cell, at, deadlineMs, startedMs, level, passesLocks, distanceMs)
   }
 
-  /** @param passesLocks See `mayPassLocks`. */
+  /** @param passesLocks The read need not wait for a transaction's lock: see `mayPassLocks`. */
   private deliver(
     requester: Requester,
     token: number,
@@ -420,9 +417,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     return (isTombstone(cell, at) || this.isExpired(cell, at)) && requester.readsRemovals !== true
   }
 
-  /**
-   * The disk may answer at any time, so the clock is read again for each cell that has an expiry.
-   */
+  /** Reads the clock anew for each cell with an expiry, because a disk read may take any time. */
   private isExpired(cell: Buffer, at: number): boolean {
     const expires = (cellFlags(cell, at) & CellFlag.expires) !== 0
     return expires && isExpired(cell, at, this.shared.ports.clock.wallMs())
@@ -431,7 +426,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   giveUp(read: ReadOperation, code: 'CASSIO_TIMEOUT' | 'CASSIO_UNAVAILABLE'): void {
     const { core, view, members, required } = read
     if (core.isOutdated && code === 'CASSIO_UNAVAILABLE') {
-      // The read begins anew with the newer map.
+      // The read starts again when the newer map arrives.
       this.shared.awaitMap(read)
       this.shared.watch(read, read.deadlineMs)
       return

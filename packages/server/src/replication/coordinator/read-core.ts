@@ -11,49 +11,45 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Decides one read by the votes of its replicas, in up to three phases:
+ * Decides one read by the answers of its replicas, in up to three phases:
  *
- * 1. Vote. A replica votes with its cell, with a description of it (`writeVote`), or by saying that
- *    it has none. The phase ends when as many replicas have voted as the level requires. If one
- *    fails, another one is asked.
- * 2. Fetch, if the newest cell is needed and no vote came with it, or if cells with the same stamp
- *    differ. Replicas with the newest stamp are asked for their cells, and `reconcile` chooses
- *    between them. A vote whose cell cannot be fetched does not count.
+ * 1. Vote. A replica votes by sending its cell, a short description of the cell (`writeVote`), or
+ *    "no cell". The phase ends when as many replicas have voted as the level requires. If a replica
+ *    fails, another one is asked. The newest vote is the winner.
+ * 2. Fetch, if the winner's cell is needed and no replica has sent it, or if cells with the same
+ *    stamp differ. Replicas with the newest stamp are asked for their cells, and `reconcile`
+ *    chooses between them. A vote whose cell cannot be fetched does not count.
  * 3. Repair, if the votes differ. The newest cell is written to other replicas until as many hold
  *    it as the level requires.
  *
  * So every answer is held by as many replicas as the level requires before it is returned. After a
  * value was read at QUORUM, no later read at QUORUM returns an older one.
  *
- * While the replicas of a partition change, the current replicas vote. The answer must also reach
- * the level among the next replicas (`ReplicaQuorum`).
+ * While a partition moves, it has present and next replicas. Only the present replicas vote, but
+ * the answer must also reach the level among the next replicas (`ReplicaQuorum`).
  *
  * Rejected: to answer first and repair afterwards. Until the repair is done, another read could
  * return the older value.
  */
 
-/** The next step for a read. */
 export const ReadStep = Object.freeze({
   wait: 0,
-  /** Ask one more replica for its vote: those asked can no longer complete the level. */
+  /** Ask one more replica: the replicas asked so far can no longer complete the level. */
   askMore: 1,
   /** `winner` is the answer. -1 means that the key has no cell. */
   answer: 2,
-  /** Ask the replicas for which `wantsCell` is true for their cells. */
+  /** Request the cell from each replica for which `wantsCell` is true. */
   fetch: 3,
-  /**
-   * Write the winner's cell to the replicas for which `wantsRepair` is true, then wait for
-   * `onHolds`.
-   */
+  /** Write the winner's cell to each replica for which `wantsRepair` is true. */
   repair: 4,
-  /** Write it to one more replica that does not hold it. */
+  /** Write the winner's cell to one more replica that does not hold it. */
   repairMore: 5,
 })
 export type ReadStep = (typeof ReadStep)[keyof typeof ReadStep]
 
 /**
- * `holds`: the replica has confirmed a repair without having voted. `silent`: it has not answered.
- * A node that is only joining the replicas is silent from the start.
+ * A replica's state. `silent`: it was asked and has not answered, or it may not vote. `none`,
+ * `vote`, `cell`: the form of its vote. `holds`: it has confirmed a repair without having voted.
  */
 const State = Object.freeze({
   unasked: 0,
@@ -66,16 +62,12 @@ const State = Object.freeze({
 })
 const Phase = Object.freeze({ vote: 0, fetch: 1, repair: 2 })
 
-/**
- * See the phases at the top of this file. Pure. An instance is used for one operation after the
- * other, so it fills its own slots instead of returning objects.
- */
+/** Pure. Instances are pooled, and keep results in their own fields to avoid allocations. */
 export class ReadCore {
   replicas = 0
   /** The replicas that have voted, as bits. */
   voted = 0
   winner = -1
-  /** Whether the votes differ. */
   disagreed = false
   /** A replica has refused because its cluster map lists other replicas for the partition. */
   isOutdated = false
@@ -113,7 +105,6 @@ export class ReadCore {
     this.enter(Phase.vote)
   }
 
-  /** Releases the buffers in which answers have arrived. */
   release(): void {
     if (this.cells.length > 0) this.cells.length = 0
   }
@@ -200,20 +191,17 @@ export class ReadCore {
     return this.hasVoted(replica) || this.state[replica] === State.holds
   }
 
-  /** Whether `fetch` asks this replica. */
+  /** Whether the `fetch` step asks this replica: it has the newest stamp, but sent no cell. */
   wantsCell(replica: number): boolean {
     return this.state[replica] === State.vote && this.hasWinningStamp(replica)
   }
 
-  /** Whether `repair` writes to this replica: it has voted for something else. */
+  /** Whether the `repair` step writes to this replica: its vote differs from the winner. */
   wantsRepair(replica: number): boolean {
     return this.hasVoted(replica) && !this.agreesWithWinner(replica)
   }
 
-  /**
-   * Whether `repairMore` may write to this replica: it has not voted, and no repair is in flight to
-   * it.
-   */
+  /** Whether `repairMore` may write to this replica: it has neither voted nor got a repair. */
   mayRepair(replica: number): boolean {
     const state = this.state[replica]!
     const { leaving, present } = this.quorum
@@ -227,10 +215,7 @@ export class ReadCore {
     return this.quorum.joint.isMet(this.holding | this.pending)
   }
 
-  /**
-   * The number of votes, for messages. In the repair phase, the number of replicas that hold the
-   * winner.
-   */
+  /** For error messages: how many replicas have voted or, during repair, hold the winner. */
   get received(): number {
     return this.quorum.present.count(this.isRepairing ? this.holding : this.voted)
   }
@@ -285,7 +270,7 @@ export class ReadCore {
   private judgeFetched(): ReadStep {
     if (!this.quorum.present.isMet(this.voted)) {
       this.enter(Phase.vote)
-      // Answers from before are too late by now, so replicas that did not vote may be asked again.
+      // Answers to the first vote phase are ignored by now, so silent replicas may be asked again.
       for (let replica = 0; replica < this.replicas; replica += 1) {
         const isLate = this.state[replica] === State.silent && this.mayVote(replica)
         if (isLate) this.state[replica] = State.unasked
@@ -314,7 +299,7 @@ export class ReadCore {
     return isIn(this.quorum.present.replicas, replica)
   }
 
-  /** Whether enough of the next replicas have voted for the winner. */
+  /** Whether enough of a move's next replicas have voted for the winner. True without a move. */
   private isHeldByNext(): boolean {
     const { joint, present } = this.quorum
     if (joint === present || this.winner < 0) return true

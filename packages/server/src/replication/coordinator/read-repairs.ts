@@ -21,7 +21,6 @@ import { chooseRepaired } from './read-replicas'
 
 /** The calls by which read repair continues a read. `ReadCoordinator` implements them. */
 export interface RepairedReads {
-  /** Performs the step that the read's core has chosen. */
   perform(read: ReadOperation, step: ReadStep): void
   nextRound(read: ReadOperation): void
   giveUp(read: ReadOperation, code: 'CASSIO_TIMEOUT' | 'CASSIO_UNAVAILABLE'): void
@@ -29,8 +28,8 @@ export interface RepairedReads {
 }
 
 /**
- * Read repair: before a read is answered, its newest cell is written back until as many replicas as
- * the level requires hold it.
+ * Read repair: before a read is answered, its newest cell is written back to stale replicas, until
+ * as many replicas hold the cell as the level requires.
  */
 export class ReadRepairs implements WriteSink {
   constructor(
@@ -56,9 +55,10 @@ export class ReadRepairs implements WriteSink {
   }
 
   /**
-   * Whether a SERIAL operation is in progress. A cell that such an operation has written counts
-   * only if replicas hold exactly this one: a newer cell may never have been decided on. Outside the
-   * home all cells are decided.
+   * Whether a repair's outcome shows that an atomic operation is in progress on the key. If Paxos
+   * has written the winner, a replica counts only if it holds exactly that cell: a newer cell may
+   * be a proposal that is never decided. Replicas outside the home datacenters, which run Paxos,
+   * get only decided cells.
    */
   private isContended(read: ReadOperation, outcome: ReplicaOutcome): boolean {
     const { core } = read
@@ -70,7 +70,7 @@ export class ReadRepairs implements WriteSink {
     )
   }
 
-  /** Handles a repair of this node's own store. */
+  /** Called when this node's own store has written a repair. */
   onWritten(ticket: number, newest?: Buffer, newestAt = 0): void {
     const read = findRead(this.shared, ticket)
     if (read !== undefined) this.onRepaired(read, read.ownReplica, writtenOutcome(newest, newestAt))
@@ -86,7 +86,7 @@ export class ReadRepairs implements WriteSink {
   begin(read: ReadOperation): void {
     const { core, members } = read
     invariant(core.isRepairing && core.pending === 0, 'a repair begins with no replica asked')
-    // The cell may be undecided, and must then not leave the home.
+    // The cell may be an undecided Paxos proposal, which must stay in the home datacenters.
     if (mayLeaveHome(read) && isSerial(core.winningCell!, core.winningCellAt)) {
       this.reads.finishAsSerial(read)
       return
@@ -99,7 +99,7 @@ export class ReadRepairs implements WriteSink {
     this.askUntilPossible(read)
   }
 
-  /** Asks further replicas until those asked can make up the level. */
+  /** Sends the repair to further replicas, until enough have got it for the level. */
   askUntilPossible(read: ReadOperation): void {
     while (!read.core.repairIsPossible) {
       if (!this.askOneMore(read, read.core.holding | read.core.pending)) {
@@ -110,7 +110,8 @@ export class ReadRepairs implements WriteSink {
   }
 
   /**
-   * @param agreed The replicas that are counted on. Only a group that needs more gets a repair.
+   * Sends the repair to one more replica, of a group (such as a datacenter) that still lacks some.
+   * @param agreed The replicas that hold the cell or are expected to, as bits.
    * @returns whether there was another replica to repair.
    */
   askOneMore(read: ReadOperation, agreed: number): boolean {
@@ -158,7 +159,7 @@ export class ReadRepairs implements WriteSink {
   }
 }
 
-/** Whether a read's winner has come from the home, and its repairs may go to other replicas. */
+/** Whether the winner came from a home datacenter, and a repair might copy it to another. */
 function mayLeaveHome({ view, row, quorum, core }: ReadOperation): boolean {
   if (!view.hasDatacenters) return false
   const home = quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas

@@ -11,12 +11,12 @@ type VotingOperation = ReadOperation | SliceOperation
 /** The bit of this node's own replica, which is the first one if it votes. */
 export const OWN_REPLICA = 1
 
-/** A replica in another datacenter counts as this many times slower, whatever was measured. */
+/** Multiplies the latency of a replica in another datacenter, so that it is chosen last. */
 const REMOTE_FACTOR = 1e6
 
 /**
- * Returns the next live replica in turn, or another one that is usually twice as fast. Those in
- * this node's datacenter come first.
+ * Chooses a live replica to ask, round-robin, unless another replica is usually twice as fast.
+ * Replicas in this node's datacenter come first. Returns -1 if there is none.
  *
  * @param wanted The replicas to choose from, as bits.
  */
@@ -29,7 +29,7 @@ export function chooseRemote(read: VotingOperation, wanted: number): number {
     const member = members[replica]!
     if (!isIn(wanted, replica)) continue
     if (member === view.ownIndex || !core.isUnasked(replica) || !view.isLive(member)) continue
-    // A replica that is leaving is the last choice: its vote says nothing about the next replicas.
+    // A replica that a move removes is the last choice: its vote does not count for the new quorum.
     const isLeaving = (quorum.leaving & (1 << replica)) !== 0
     let latencyMs = isLeaving ? Number.MAX_VALUE : view.peers[member]!.latencyMs
     if (!isLeaving && isIn(remote, replica)) latencyMs = (latencyMs + 1) * REMOTE_FACTOR
@@ -41,10 +41,10 @@ export function chooseRemote(read: VotingOperation, wanted: number): number {
 }
 
 /**
- * Returns a live replica that should get the newest cells; -1 if there is none. Those in this
- * node's datacenter come first.
+ * Chooses a live replica for read repair; -1 if there is none. Replicas in this node's datacenter
+ * come first.
  *
- * @param agreed The replicas that hold the cells, or are counted on to.
+ * @param agreed The replicas that hold the newest cells or are expected to, as bits.
  */
 export function chooseRepaired(read: VotingOperation, agreed: number, tried = 0): number {
   const { core, members, view, quorum, remote } = read
@@ -87,12 +87,12 @@ export function chooseNearest(
 }
 
 /**
- * Hedges against late replicas of other datacenters. A whole datacenter may be cut off, so it asks
- * enough replicas to do without all late ones, and first those of other datacenters.
+ * Hedges against late replicas of other datacenters. A whole datacenter may be cut off, so this
+ * asks enough replicas to do without all late ones, and prefers datacenters with no late replica.
  *
  * @param voted The replicas that have voted, or will do so without delay.
- * @param ask Asks one of these replicas, and returns false if there is none.
- * @returns whether it has asked any.
+ * @param ask Asks one of the `wanted` replicas, and returns false if there is none.
+ * @returns whether any replica was asked.
  */
 export function hedgeRemote(
   { core, view, row, quorum, remote }: VotingOperation,
@@ -115,14 +115,14 @@ export function hedgeRemote(
 export function holdsReplica({ members, view, quorum }: VotingOperation): boolean {
   if (members[0] !== view.ownIndex || (quorum.present.replicas & OWN_REPLICA) === 0) return false
   if ((quorum.leaving & OWN_REPLICA) === 0) return true
-  // This node is leaving, so its vote says nothing about the next replicas. It is used only if the
-  // others are too few.
+  // A move removes this node from the replicas, so its vote does not count for the new quorum. The
+  // vote is used only if the other live replicas are too few.
   return !quorum.present.isMet(view.liveAmong(members) & ~OWN_REPLICA)
 }
 
 /** Whether this node's own vote is enough for a read. */
 export function isLocalRead(view: ClusterView, row: Row, level: ConsistencyCode): boolean {
-  // If this node is leaving the replicas, another one must have the answer, too.
+  // A replica that a move removes is not enough: one of the next replicas must agree.
   if (row.readReplicas[0] !== view.ownIndex) return false
   const { present, leaving } = quorumOf(row, level)
   return (leaving & OWN_REPLICA) === 0 && present.isMet(OWN_REPLICA)
@@ -142,14 +142,14 @@ export function slowestAsked(read: VotingOperation): number {
 
 /** A read hedges after this many times the usual latency of the replicas that it has asked. */
 const HEDGE_FACTOR = 4
-/** A read waits at least for this many times the usual time, whatever the upper limit is. */
+/** No read hedges before this many times the usual latency, even if `hedgeMaxMs` is lower. */
 const HEDGE_FACTOR_MIN = 2
 
 /**
- * Returns how long a read waits for the replicas that it has asked, before it asks another one. The
- * upper limit is meant for replicas nearby. It must not be below the usual time of one far away.
+ * Returns how long a read waits for the replicas that it has asked, before it asks another one.
+ * `hedgeMaxMs` is meant for replicas nearby, so the delay for a distant replica may exceed it.
  *
- * @param usualMs The usual time of the slowest of them.
+ * @param usualMs The usual latency of the slowest replica that was asked.
  */
 export function hedgeDelay(
   usualMs: number,

@@ -7,14 +7,15 @@ import { MutationOperation, RemoteRoute, type WriteOperation } from './operation
 import { isIn } from './read-core'
 
 /**
- * A write that does not wait for another datacenter is not sent there while this much output waits
- * for the receiver. On a link that is too slow or cut, it would expire on the way, and be sent
- * again as a hint.
+ * While this many bytes are queued for another datacenter, a write is sent there only if its level
+ * needs that datacenter. On a link that is too slow or cut, the write would expire on the way, and
+ * be sent again as a hint.
  */
 const BACKLOG_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The share of the lingering writes above which they are not sent there either. The rest is kept
- * for replicas nearby, which would otherwise get hints for writes that they are about to confirm.
+ * A write also skips datacenters that it does not need once this share of the limit on lingering
+ * writes (acknowledged, but awaiting some replica) is used. The rest is kept for replicas nearby,
+ * which would otherwise get hints for writes that they are about to confirm.
  */
 export const REMOTE_LINGERING_SHARE = 3 / 4
 /** A write is sent through another receiver after this many round trips, plus `hedgeMaxMs`. */
@@ -23,21 +24,22 @@ const HEDGE_ROUND_TRIPS = 1.5
 type Write = WriteOperation | MutationOperation
 
 /**
- * Sends writes and mutations to other datacenters, once to each (`WriteRelay`).
+ * Sends writes and mutations to other datacenters. Each datacenter gets one copy: one of its
+ * replicas, the receiver, relays the write to the others and their answers back (`WriteRelay`).
  *
- * - If the receiver is lost, or cannot reach a replica, the write goes there by another way.
- * - If the level needs these replicas and they are late, it does so too, once. A receiver that
- *   hangs is then no worse than any other replica that hangs.
- * - An acknowledged write waits `REMOTE_WRITE_MS` for them, and then leaves hints.
+ * - If the receiver is lost, or cannot reach a replica, the write is sent again by another route.
+ * - If the level needs relayed replicas and they are late, the write is also sent again, once (a
+ *   hedge). A receiver that hangs is then no worse than any other replica that hangs.
+ * - An acknowledged write waits `REMOTE_WRITE_MS` for these replicas, and then leaves hints.
  *
- * The methods record what has happened in the write's core. The caller takes the next step.
+ * The methods record what has happened in the write's `WriteCore`. The caller takes the next step.
  */
 export class RemoteWrites {
   constructor(private readonly shared: Coordination) {}
 
   /**
-   * Begins a round. Replicas that get nothing stay unsent in the core, and so get a hint.
-   * @param isCrowded Too many acknowledged writes linger.
+   * Begins a round. Replicas that are skipped stay unsent in the core, and so get a hint.
+   * @param isCrowded The lingering writes exceed `REMOTE_LINGERING_SHARE`.
    */
   send(write: Write, isCrowded: boolean): void {
     const { view, row, members, quorum, remote, core, partition } = write
@@ -78,13 +80,13 @@ export class RemoteWrites {
     }
   }
 
-  /** Makes an unacknowledged write due at this time, or at that of its hedge if it is earlier. */
+  /** Schedules `onDue` for an unacknowledged write: at `dueMs`, or earlier for its hedge. */
   watch(write: Write, dueMs: number): void {
     const hasHedge = (write.core.pending & write.remote) !== 0
     this.shared.watch(write, hasHedge ? Math.min(dueMs, routeOf(write).hedgeMs) : dueMs)
   }
 
-  /** Sends an unacknowledged write past its receivers, if it is time. @returns whether it is. */
+  /** Sends the write again past its receivers, if the hedge is due. @returns whether it was. */
   hedge(write: Write): boolean {
     if ((write.core.pending & write.remote) === 0) return false
     const { view, row, quorum, core } = write
@@ -102,7 +104,7 @@ export class RemoteWrites {
 
   /**
    * Call it for an acknowledged write after its deadline. Replicas nearby have missed it by now.
-   * @returns whether it goes on waiting for other datacenters.
+   * @returns whether the write goes on waiting for other datacenters.
    */
   lingers(write: Write): boolean {
     const { core, remote } = write
@@ -115,8 +117,8 @@ export class RemoteWrites {
   }
 
   /**
-   * The connection to one of the replicas is lost, and with it the answers that come through it.
-   * @returns whether the write has waited for any of them.
+   * The connection to `member` is lost, and with it the answers that this member would relay.
+   * @returns whether the write was waiting for any answer over that connection.
    */
   onPeerLost(write: Write, member: number): boolean {
     const { relayed } = routeOf(write)
@@ -125,7 +127,11 @@ export class RemoteWrites {
     return this.bypass(write, member, relayed) || own !== 0
   }
 
-  /** A receiver will bring no answers from these replicas. @returns as `onPeerLost`. */
+  /**
+   * `receiver` will relay no answers from `replicas`, so the write is sent to them by another
+   * route.
+   * @returns whether the write was waiting for any of these answers.
+   */
   bypass(write: Write, receiver: number, replicas: number): boolean {
     const { core, members } = write
     const route = routeOf(write)
@@ -145,7 +151,7 @@ export class RemoteWrites {
     return live !== 0 && this.dispatch(write, live) ? live : 0
   }
 
-  /** Sends the write once for live replicas of one datacenter. @returns false if it cannot. */
+  /** Sends one copy of the write for `replicas`, all of one datacenter. False if it cannot. */
   private dispatch(write: Write, replicas: number): boolean {
     const { view, row, members, slot, sequence } = write
     const route = routeOf(write)
@@ -174,7 +180,10 @@ function lose({ core, members }: Write, replicas: number): void {
   })
 }
 
-/** @param isOpen If not, the link holds the message, while the operation's buffer is used again. */
+/**
+ * @param isOpen Whether the link is open. If not, it queues the message while the operation's
+ * buffer is reused, so the cell must be copied.
+ */
 function bodyOf(write: Write, isOpen: boolean): WriteBody {
   if (write instanceof MutationOperation) {
     return mutationBody(WriteMode.write, write.partition, write.cells)

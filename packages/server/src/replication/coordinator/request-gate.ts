@@ -6,23 +6,23 @@ import { ConcurrencyLimit } from './concurrency-limit'
 import type { Refusal, Waiter, WaitQueue } from './wait-queue'
 
 /**
- * Decides when requests of clients begin, so that a node with too much work spends none on requests
- * that fail in the end.
+ * Admission control: decides when requests of clients begin, so that an overloaded node spends no
+ * work on requests that would fail in the end.
  *
  * 1. A request begins immediately while fewer than `ConcurrencyLimit` are in progress.
- * 2. Otherwise it waits in a line: one for each native connection, one for Redis, one for HTTP. The
- *    lines take turns, so one client's backlog delays another client little.
- * 3. A request whose deadline is too near is refused. A write that began then might time out with
- *    an unknown outcome, and its repetition would be an atomic operation, which costs far more.
+ * 2. Otherwise it waits in a line (`WaitQueue`): one for each native connection, one for Redis, one
+ *    for HTTP. The lines take turns, so one client's backlog delays another client little.
+ * 3. A request whose deadline is too near is refused. A write that began so late might time out
+ *    with an unknown outcome, and its retry would be an atomic operation, which costs far more.
  * 4. A request that has waited for `WAIT_MS` is refused as overloaded. Only time in which the node
- *    answers others counts: a stall is no overload. A burst is no overload either, so requests that
- *    arrive as the lines form wait until their deadlines.
+ *    answers other requests counts: a stall is no overload. A burst is no overload either, so
+ *    requests that arrive within `BURST_MS` of the first waiter may wait until their deadlines.
  *
  * A refused request has had no effect. Requests of other nodes never wait here, so work that has
  * begun anywhere in the cluster comes before new work.
  */
 
-/** The limit of a node with little to do: a full pipeline of a Redis client begins as one batch. */
+/** The concurrency limit of an idle node. A full pipeline of a Redis client fits in it. */
 const RESTING_LIMIT = 256
 /** How long a request may wait. It is also how long a backlog outlasts an overload. */
 const WAIT_MS = 500
@@ -34,25 +34,25 @@ const BACKLOG_MIN = 128
 const STALL_MS = 250
 /** How often waiting requests are checked. The SDK allows 20 ms for a refusal to arrive. */
 const TICK_MS = 10
-/** A request begins only if this many times the usual time of an answer is left. */
+/** A request begins only if this many times the usual latency is left until its deadline. */
 const TIME_FACTOR = 2
-/** How many requests of a line begin before the next line's. */
+/** A line may begin this many requests before the next line has its turn. */
 const TURN_REQUESTS = 16
 /**
- * Each answer permits this share of a refusal in rationed lines, and at most `RATION_MAX` permits
- * are saved up. A refusal frees a connection for another request, so without a ration a node would
- * do little but read and refuse requests.
+ * Limits refusals in lines with `isRationed`. Each answer earns this fraction of a refusal, and at
+ * most `RATION_MAX` are saved up. A refusal frees a connection for another request, so without the
+ * ration a node would do little but read and refuse requests.
  */
 const RATION_SHARE = 1 / 3
 const RATION_MAX = 256
 /**
  * A node that is busy as a replica of other nodes' writes answers few requests of its own. So it
- * has a second ration, in which this many stored cells count as one answer, as with three replicas.
+ * earns a second ration: this many stored cells count as one answer (a write has three replicas).
  */
 const CELLS_PER_ANSWER = 3
 
 export interface GateOptions {
-  /** The limits for waiting requests, as for those in progress. */
+  /** The limits on operations in flight. They apply to the waiting requests separately. */
   readonly operationsMax: number
   readonly operationBytesMax: number
 }
@@ -62,7 +62,6 @@ export interface GatePorts extends Pick<Ports, 'timers' | 'tuning'> {
 }
 
 export class RequestGate {
-  /** The requests in all lines. */
   waiting = 0
   private waitingBytes = 0
   private readonly limit: ConcurrencyLimit
@@ -76,7 +75,6 @@ export class RequestGate {
   private probedAtMs = Number.NEGATIVE_INFINITY
   private ration = 0
   private replicaRation = 0
-  /** `Counters.cellsTaken` at the last tick. */
   private cellsTaken = 0
   private timer: Timer | undefined
   private isWaking = false
@@ -165,14 +163,15 @@ export class RequestGate {
     this.isWaking = false
     this.ports.time.refresh()
     this.begin(this.limit.value - this.inProgress())
-    // Some requests end as soon as they begin, and others are counted only after this event.
+    // Look again: some requests end as soon as they begin, others are counted only after this
+    // event.
     if (this.waiting > 0 && this.inProgress() < this.limit.value) this.wakeSoon()
   }
 
   /** Lets about this many requests begin, line by line. */
   private begin(requests: number): void {
     let left = requests
-    // A line that is added again is visited again.
+    // The loop visits a line again when it is added to the set again: that is the round-robin.
     for (const line of this.lines) {
       if (left <= 0) return
       const untilLeft = Math.max(0, left - TURN_REQUESTS)
@@ -206,7 +205,7 @@ export class RequestGate {
       this.probedAtMs = nowMs
       this.limit.probe(this.inProgress())
     }
-    // Requests that fail are not reported to `onAnswered`.
+    // Failed requests free capacity without a call of `onAnswered`, so check here too.
     if (this.inProgress() < this.limit.value) this.wakeSoon()
     this.timer = this.ports.timers.after(TICK_MS, this.tick)
   }
@@ -233,7 +232,7 @@ export class RequestGate {
     for (const [waiter, why] of refused) this.refuse(waiter, why)
   }
 
-  /** Decides whether a request is refused as overloaded, and takes that from the ration. */
+  /** Whether to refuse a request as overloaded. If so, charges the refusal to the rations. */
   private sheds(line: WaitQueue, sinceMs: number): boolean {
     if (this.busyMs - sinceMs < WAIT_MS || this.waiting <= BACKLOG_MIN) return false
     if (!line.isRationed) return true
@@ -244,7 +243,7 @@ export class RequestGate {
   }
 
   private isLate({ deadlineMs }: Waiter, inMs: number): boolean {
-    // The usual time is long after a stall, or if most requests wait for locks.
+    // Capped by `quickMs`, because a stall, or many waits for locks, inflate `usualMs`.
     const needsMs = TIME_FACTOR * Math.min(this.limit.usualMs, this.limit.quickMs)
     return deadlineMs - this.ports.time.nowMs < inMs + needsMs
   }

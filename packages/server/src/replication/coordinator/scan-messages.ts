@@ -54,7 +54,7 @@ function isPacked(page: Partial<PackedPage | PageResult> | null): page is Packed
   return packedCellsFault(cells!) === undefined && areEnds(ends!, cells!)
 }
 
-/** Whether each end is the end of a cell, and the last one the end of all cells. */
+/** Whether each offset in `ends` is the end of a cell, and the last is the end of `cells`. */
 function areEnds(ends: Buffer, cells: Buffer): boolean {
   if (ends.length % 8 !== 0) return false
   let at = 0

@@ -51,29 +51,31 @@ import { chooseNearest } from './read-replicas'
 import { parsePageAnswer, parseScanParams } from './scan-messages'
 
 /**
- * The first request covers as many partitions as should fill this share of the page. Cells that do
- * not fit would be read in vain.
+ * The first request covers as many partitions as should fill this share of the page. It aims below
+ * a full page, because cells that do not fit would be read in vain.
  */
 const FILL = 0.9
 /** A page that is filled to this share is returned. */
 const FULL_ENOUGH = 0.5
-/** If most cells are dead, each further request asks for this many times more cells. */
+/**
+ * If a request has found too few live cells to fill the page, the next request asks for this many
+ * times more cells.
+ */
 const DEAD_GROWTH = 4
 /**
- * When all partitions are read together, a replica is asked for its share of the cells and this
- * much more, because partitions differ in size.
+ * When all partitions are read together, a replica is asked for its share of the cells times this
+ * factor, plus `SHARE_SLACK_CELLS`, because partitions differ in size.
  */
 const SHARE_SLACK = 1.1
 const SHARE_SLACK_CELLS = 16
 
-/** At most this many keys of atomic operations are read for one request to the replicas. */
+/** The most keys with an undecided cell that are read atomically after one request. */
 const PROPOSALS_MAX = 128
-/** A round that is this old has been finished, by its coordinator or by a replica. */
+/** A Paxos round that is this old has been finished, by its coordinator or by a replica. */
 const ROUND_AGE_MS_MAX = 60_000
 
-/** The result of a request to the replicas. */
 interface Asked {
-  /** The position at which the scan continues. Undefined if the replicas have shown everything. */
+  /** Where the scan continues. Undefined if the replicas have returned everything. */
   readonly next: ScanCursor | undefined
   /** The next cell does not fit into the page, so further requests would add nothing. */
   readonly isFull: boolean
@@ -82,13 +84,13 @@ interface Asked {
 /** A client's request. Only keys with one of `prefixes` are read, if it is set. */
 interface Scan extends ScanParams {
   readonly prefixes: readonly Buffer[] | undefined
-  /** The keys lie in the partitions from `first` to below `end`. */
+  /** The keys lie in the partitions `[first, end)`. */
   readonly first: number
   readonly end: number
   readonly withDead: boolean
 }
 
-/** Returns the prefixes that the caller may read, among the keys with this one. */
+/** Returns the prefixes that the caller may read, among the keys that begin with `prefix`. */
 export type ReadablePrefixes = (prefix: Buffer) => readonly Buffer[]
 
 /** The partitions to ask for, and how. */
@@ -97,19 +99,20 @@ interface Question {
   readonly from: ScanCursor
   /** One more than the last partition. */
   readonly to: number
-  /** Returns how many cells to ask of a replica that shows this many partitions. */
+  /** Returns how many cells to ask of a replica that is read for this many partitions. */
   readonly limitOf: (partitions: number) => number
 }
 
 /**
  * Serves pages of a scan over the whole cluster, in the order (partition, key) or in the order of
  * keys alone. For each partition it asks as many replicas as the level requires, and the newest
- * version of each key wins. So a scan at QUORUM shows every write that was acknowledged at QUORUM
- * before its page was read. If a replica fails, another one is asked. A scan repairs no plain
- * write, and its pages are read at different times.
+ * version of each key wins. So a scan at QUORUM returns every write that was acknowledged at QUORUM
+ * before its page was read. If a replica fails, another one is asked. A scan does no read repair of
+ * plain writes. It is no snapshot: its pages are read at different times.
  *
- * From QUORUM upwards, a cell of an atomic operation counts only if a majority has shown exactly
- * this cell. Otherwise the key is read atomically.
+ * A cell of an atomic operation may be a Paxos proposal that is never decided. So from QUORUM
+ * upwards it counts only if a majority has returned exactly this cell. Otherwise the key is read
+ * atomically.
  */
 export class Scanner {
   private readonly pageBytes: number
@@ -118,7 +121,7 @@ export class Scanner {
     private readonly store: CellStore,
     private readonly calls: PeerCalls,
     private readonly ports: { nowMs(): number; wallMs(): number },
-    /** See `readDecided`. */
+    /** Reads a key atomically: see `paxos/read-decided.ts`. */
     private readonly readDecided: (key: Buffer, deadlineMs: number) => Promise<Buffer>,
     tuned: Pick<Ports, 'tuning'> = {},
   ) {
@@ -126,10 +129,10 @@ export class Scanner {
   }
 
   /**
-   * Answers a client, with packed cells if it has asked for these. @returns undefined if `method`
-   * is not a scan.
-   * @param readable Replicas are asked for these keys alone, so not even a cursor shows another.
+   * Answers a client's scan, with packed cells if the client has asked for that format.
+   * @param readable Replicas are asked only for readable keys, so not even a cursor reveals others.
    * @param withDead Whether the page also has tombstones and expired cells.
+   * @returns undefined if `method` is not a scan.
    */
   answer(
     view: ClusterView,
@@ -155,11 +158,10 @@ export class Scanner {
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
     let cursor: ScanCursor =
       scan.partition < first ? { partition: first } : cursorOf(scan.partition, scan.afterKey)
-    // If a page takes more than half of its time, the cells found so far are returned with a
-    // cursor.
+    // Once half of the time is used, the cells found so far are returned with a cursor.
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
-    // The number of matching keys is unknown, and a search of all partitions costs a replica no
-    // more than a search of one.
+    // A scan with a prefix or range reads all partitions together: the number of matching keys is
+    // unknown, and searching all partitions costs a replica no more than searching one.
     const isBounded = (scan.prefixes ?? scan.prefix ?? scan.from ?? scan.to) !== undefined
     let stride = isBounded ? end : this.strideFor(view, scan.limit)
     let reach = 1
@@ -174,8 +176,7 @@ export class Scanner {
       invariant(page.count <= scan.limit, 'a page keeps its limit')
       cursor = next ?? { partition: to }
       if (isFull || this.isEnough(page, scan.limit) || this.ports.nowMs() > halfwayMs) break
-      // If few keys match, or few are live, each request covers more partitions than the one
-      // before.
+      // Few keys have matched or were live, so the next request covers more partitions.
       stride *= Math.max(2, left / (page.count - before + 1))
       reach *= DEAD_GROWTH
     }
@@ -183,7 +184,7 @@ export class Scanner {
     return cursor.partition < end ? { cells, next: cursor } : { cells }
   }
 
-  /** Like `page`, but in the order of keys. It continues by `afterKey` alone. */
+  /** Like `page`, but in the order of keys. The cursor's partition is ignored. */
   private async pageByKey(
     view: ClusterView,
     scan: Scan,
@@ -216,7 +217,7 @@ export class Scanner {
     return page.count >= limit * FULL_ENOUGH || page.bytes >= this.pageBytes * FULL_ENOUGH
   }
 
-  /** Estimates how many partitions contain this many keys, by those that this node holds. */
+  /** Estimates how many partitions contain `limit` keys, from the size of this node's store. */
   private strideFor(view: ClusterView, limit: number): number {
     const { map, table } = view
     const share = Math.min(1, map.replicationFactor / map.members.length)
@@ -274,13 +275,16 @@ export class Scanner {
     }
   }
 
-  /** Whether pages without values may hide a write. `findHiddenWrites` needs whole cells. */
+  /** Whether a keys-only scan must fetch whole cells, which `findHiddenWrites` needs. */
   private needsRecords(view: ClusterView, scan: Scan, pages: readonly PackedPage[]): boolean {
     const matters = (key: Buffer) => mayHideWrite(view, scan, key)
     return view.hasDatacenters && hasDisputedKey(pages, this.ports.wallMs(), matters)
   }
 
-  /** Reads the keys on which the pages show no decision. If they are many, the page ends early. */
+  /**
+   * Finds the right cell for the keys on which the merge cannot be trusted. Undecided Paxos cells
+   * are read atomically. If there are `PROPOSALS_MAX` of them, the page ends at the last one.
+   */
   private async decide(
     view: ClusterView,
     scan: Scan,
@@ -299,9 +303,10 @@ export class Scanner {
       const { factor, move } = row
       const level = ConsistencyLevel[scan.level]
       if (isWeak(row, level) || avoidsHome(row, level)) return true
-      // While a partition moves, a round also needs the next replicas, which a scan does not ask.
+      // During a move, Paxos also needs the next replicas, which a scan does not ask. So a majority
+      // proves nothing until the cell's round must have finished.
       const isFinal = move === undefined || stampMs(cell, at + CELL_STAMP_AT) < finishedMs
-      // If one of these replicas is outside the home, the cell is decided anyway.
+      // Replicas outside the home datacenters may count too: they get only decided cells.
       return isFinal && replicas >= quorum(factor)
     })
     const decided = view.hasDatacenters ? findHiddenWrites(pages) : new KeyMap<Buffer>()
@@ -337,10 +342,7 @@ export class Scanner {
   }
 }
 
-/**
- * Returns how many cells to ask of a replica that shows some of `all` partitions, if `wanted` are
- * wanted in total.
- */
+/** Divides `wanted` cells among replicas, in proportion to their part of `all` partitions. */
 function shareOf(wanted: number, all: number): Question['limitOf'] {
   return (partitions) =>
     Math.min(wanted, Math.ceil((wanted * SHARE_SLACK * partitions) / all) + SHARE_SLACK_CELLS)
@@ -355,14 +357,17 @@ function limited(
   return { ...scan, ...(prefix.length > 0 && { prefix }), prefixes: undefined }
 }
 
-/** Divides a request among several prefixes. Their pages are merged like those of replicas. */
+/** Makes one request for each prefix. Their pages are merged like the pages of replicas. */
 function forEachPrefix(request: PageParams, prefixes: Scan['prefixes']): readonly PageParams[] {
   if (prefixes === undefined) return [request]
   const share = Math.ceil(request.limit / prefixes.length) + SHARE_SLACK_CELLS
   return prefixes.map((prefix) => ({ ...request, prefix, limit: Math.min(request.limit, share) }))
 }
 
-/** See `findHiddenWrites`. Within the home, a round has seen every write that a majority had. */
+/**
+ * Whether `findHiddenWrites` matters: the level counts replicas outside the home datacenters, which
+ * run Paxos. Within the home, a Paxos round has seen every write that a majority had.
+ */
 function mayHideWrite(view: ClusterView, { level }: Scan, key: Buffer): boolean {
   const row = view.rowOf(partitionOfKey(key, view.table.partitionBits))
   return leavesHome(row, ConsistencyLevel[level])
@@ -396,8 +401,8 @@ function requestOf(
 }
 
 /**
- * Chooses which member shows which partitions: for each, as many live replicas as the level
- * requires.
+ * Chooses which member is read for which partitions. Each partition gets as many live replicas as
+ * the level requires.
  * @param failed Members that have failed to answer, and why.
  * @throws if too few others are left.
  */
@@ -408,7 +413,7 @@ function assign(
   failed: ReadonlyMap<number, unknown>,
 ): Map<number, number[]> {
   const assignments = new Map<number, number[]>()
-  // Partitions with the same row are shown by the same members, so they share these lists.
+  // Partitions with the same row of the cluster map have the same replicas: choose only once.
   const chosen = new Map<Row, readonly number[][]>()
   // In the order of keys, a cursor has no partition.
   for (let partition = Math.max(from.partition, scan.first); partition < to; partition += 1) {
@@ -435,14 +440,15 @@ function isLoss(error: unknown): boolean {
   return error === undefined || (error as CassioError).code === 'CASSIO_CONNECTION'
 }
 
-/** Whether a replica may answer the same request soon. */
+/** Whether a replica that has failed with this error may succeed soon. */
 function isTransient(error: unknown): boolean {
   return isLoss(error) || isMomentary((error as CassioError).code)
 }
 
 /**
- * The error of a scan that has too few replicas. It names a lasting failure, such as a damaged
- * block, only if the other replicas cannot suffice, because clients do not try again after it.
+ * Returns the error of a scan that has too few replicas. Clients do not retry after a lasting
+ * failure, such as a damaged block. So such a failure is returned only if the other replicas could
+ * never meet the level.
  */
 function refusal(
   view: ClusterView,

@@ -21,7 +21,7 @@ const NOTHING = Buffer.alloc(0)
 /** How often deadlines are checked, and thus how late a timeout may be noticed. */
 const POLL_INTERVAL_MS = 20
 
-/** A write that needs an operation after all. The cell is a copy. */
+/** A write that needs a full `WriteOperation` after all. The cell is a copy. */
 export interface SingleReplicaWrite {
   readonly requester: Requester
   readonly token: number
@@ -34,7 +34,7 @@ export interface SingleReplicaWrite {
 export interface SingleReplicaWritesOwner {
   /**
    * This node refuses the write, or holds a newer version. `newest` contains the stamp of that
-   * version, or of the repair cutoff, at offset `newestAt`.
+   * version, or the repair cutoff that caused the refusal, at offset `newestAt`.
    */
   onRefused(
     write: SingleReplicaWrite,
@@ -47,9 +47,9 @@ export interface SingleReplicaWritesOwner {
 }
 
 /**
- * Writes whose only replica is this node. Usually the store confirms them, and nothing else is to
- * be done. So they need no operation: arrays hold what is known of each write, at its number. Any
- * write that turns out to be less simple becomes an operation.
+ * A fast path for writes whose only replica is this node. Usually the store confirms such a write,
+ * and nothing else is to be done. So the write gets no `WriteOperation`, only a number that indexes
+ * parallel arrays. If it is refused, late or meets a newer version, the owner takes it over.
  */
 export class SingleReplicaWrites implements WriteSink {
   /** Writes that have not been answered. */
@@ -63,8 +63,8 @@ export class SingleReplicaWrites implements WriteSink {
   private readonly cells: Buffer[] = []
   private readonly cellAts: number[] = []
   /**
-   * The pages of cells in the coordinator's own memory. A page is not used again until its writes
-   * have ended.
+   * The memory page of each cell that the coordinator has allocated itself. A page is not reused
+   * until its writes have ended.
    */
   private readonly pages: (MemoryPage | undefined)[] = []
   private readonly free: number[] = []
@@ -77,8 +77,8 @@ export class SingleReplicaWrites implements WriteSink {
   ) {}
 
   /**
-   * @param cell Has its stamp, and must not change until the requester is answered.
-   * @param page The page in which the cell lies.
+   * @param cell Already stamped. It must not change until the requester is answered.
+   * @param page The memory page in which the cell lies.
    */
   put(
     requester: Requester,
@@ -120,7 +120,7 @@ export class SingleReplicaWrites implements WriteSink {
     const requester = this.requesters[number]
     const cell = this.cells[number]!
     const page = this.pages[number]
-    // The requester still reads the stamp.
+    // `settle` releases the page, but the requester still has to read the stamp from it.
     page?.retain()
     this.settle(number)
     this.free.push(number)

@@ -29,7 +29,10 @@ import {
 } from './read-replicas'
 import { SliceCore } from './slice-core'
 
-/** Serves slices: sends what `SliceCore` needs, and asks further replicas when some are slow. */
+/**
+ * Serves slices: reads of several keys and short ranges of one partition. Does the I/O for
+ * `SliceCore`, which decides, and asks further replicas when some are slow.
+ */
 export class SliceCoordinator {
   private readonly asksForHashes: boolean
   private readonly bytesMax: number
@@ -60,7 +63,7 @@ export class SliceCoordinator {
     })
   }
 
-  /** Begins a slice anew with the current replicas, because they have changed. */
+  /** Starts a slice again, because the partition's replicas have changed. */
   replan(read: SliceOperation): void {
     this.shared.counters.replans += 1
     read.sequence = this.shared.operations.nextSequence()
@@ -204,7 +207,7 @@ export class SliceCoordinator {
     core.merge()
     if (!core.isSettled) {
       this.shared.counters.readRepairs += 1
-      // Late votes must not be taken for answers to the cells.
+      // Late answers to the read must not be taken for confirmations of the write-back.
       read.sequence = this.shared.operations.nextSequence()
       for (let replica = 0; replica < members.length; replica += 1) {
         if (isIn(core.voted, replica) && core.mayRepair(replica)) this.repair(read, replica)
@@ -214,7 +217,7 @@ export class SliceCoordinator {
     this.writeBack(read)
   }
 
-  /** Answers if enough replicas hold the cells. Otherwise makes sure that enough are asked to. */
+  /** Answers if enough replicas hold the merged cells. Otherwise writes them back to more. */
   private writeBack(read: SliceOperation): void {
     const { core, quorum, resolve } = read
     while (!core.isSettled) {
@@ -266,7 +269,7 @@ export class SliceCoordinator {
     const { core, view, members, required, quorum } = read
     const isLate = code === 'CASSIO_TIMEOUT'
     if (core.isOutdated && !isLate) {
-      // The slice begins anew with the newer map.
+      // The slice starts again when the newer map arrives.
       shared.watch(read, read.deadlineMs)
       shared.awaitMap(read)
     } else if (core.isOverloaded && !isLate) {

@@ -5,19 +5,20 @@ import { isIn } from './read-core'
 import { mergeAnswers, plainCellsOf } from './slice-merge'
 
 /**
- * Decides one slice by the answers of its replicas, much as `read-core.ts` decides one key:
+ * Decides one slice (a read of several keys and short ranges of one partition) by the answers of
+ * its replicas, much as `read-core.ts` decides one key:
  *
  * 1. Vote. One replica is asked for its cells, the others for a hash of theirs. A hash counts as a
  *    vote once cells with this hash have arrived. If none do, its replica is asked for its cells.
  * 2. Merge, when as many replicas have voted as the level requires.
- * 3. Write back, if their cells differ. Each voter gets the merged cells that it lacks, and any
- *    other replica gets all of them, until as many replicas hold them as the level requires.
+ * 3. Write back, if their cells differ. Each replica that voted gets the merged cells that it
+ *    lacks, and any other replica gets all of them, until as many hold them as the level requires.
  *
  * Hence, after a cell was read at QUORUM, no later read at QUORUM returns an older one. While the
- * replicas of a partition change, the current ones vote, and the cells must also reach the level
- * among the next ones (`ReplicaQuorum`).
+ * partition moves, its present replicas vote, and the cells must also reach the level among its
+ * next replicas (`ReplicaQuorum`).
  *
- * Sets of replicas are bits. Pure.
+ * Sets of replicas are bit masks. Pure.
  */
 export class SliceCore {
   /** The replicas whose cells are known. */
@@ -37,14 +38,14 @@ export class SliceCore {
   private tried = 0
   private lost = 0
   private askedForCells = 0
-  /** Once a hash has not matched, hashes would only cost time. */
+  /** Once a hash has not matched, replicas are asked for cells: hashes would only cost time. */
   private hasDiffered = false
   /** The different answers so far. */
   private readonly versions: Version[] = []
   private readonly hashes: Buffer[] = []
   private missing: readonly (readonly Buffer[])[] = []
 
-  /** @param bytesMax The size of the merged answer: see `mergeAnswers`. */
+  /** @param bytesMax Limits the size of the merged answer: see `mergeAnswers`. */
   constructor(
     private readonly slice: Slice,
     private readonly quorum: RowQuorum,
@@ -65,7 +66,7 @@ export class SliceCore {
     return isIn(this.lost, replica)
   }
 
-  /** Whether the next replica may be asked for a hash, because cells are here or on their way. */
+  /** Whether a hash is enough from the next replica, because another one provides the cells. */
   get takesHash(): boolean {
     return !this.hasDiffered && (this.voted | (this.pending & this.askedForCells)) !== 0
   }
@@ -115,8 +116,9 @@ export class SliceCore {
   }
 
   /**
-   * Returns the replicas that must be asked for their cells now, and forgets their hashes. While
-   * cells are on their way, that waits unless it would complete the level.
+   * Returns the replicas whose hashes match no cells, which must now be asked for their cells, and
+   * forgets their hashes. Cells that are still on their way might match. So it returns none in that
+   * case, unless these replicas would complete the level.
    */
   takeUnmatched(): number {
     const { hashed, voted } = this

@@ -2,18 +2,17 @@ import { cellSize, isSerial, reconcile } from '@cassiopeia/protocol'
 import { compareCellKeys } from '@cassiopeia/storage'
 import type { Slice, SliceAnswer, SlicePage, SliceRange } from '../replica/slice'
 
-/** The result of merging the answers of several replicas. */
 export interface MergedSlice {
   readonly answer: SliceAnswer
-  /** The merged cells that each of the answers lacks, and that may be written back. */
+  /** For each input answer: the merged cells that it lacks, and that may be written back. */
   readonly missing: readonly (readonly Buffer[])[]
 }
 
 /**
- * Merges answers to one slice. The result has the newest cell of each key, and covers only what all
- * answers cover: beyond the end of one replica's page, this replica may have newer cells. Pure.
+ * Merges the replicas' answers to one slice. The result has the newest cell of each key. It covers
+ * only what all answers cover: beyond the end of its page, a replica may have newer cells. Pure.
  *
- * @param bytesMax The most bytes of cells, unless the first one is larger.
+ * @param bytesMax The most bytes of cells, unless the first cell alone is larger.
  */
 export function mergeAnswers(
   slice: Slice,
@@ -38,8 +37,8 @@ export function mergeAnswers(
 }
 
 /**
- * Returns the cells of an answer that may be written back. Those of SERIAL operations may not: a
- * single replica's cell may never have been decided on.
+ * Returns the cells of an answer that may be written back. Cells of atomic operations may not: such
+ * a cell may be a Paxos proposal that was never decided.
  */
 export function plainCellsOf({ cells, pages }: SliceAnswer): Buffer[] {
   const all = [...cells, ...pages.flatMap((page) => page.cells)]
@@ -83,7 +82,7 @@ function newestOf(versions: readonly (Buffer | undefined)[]): Buffer | undefined
   return newest
 }
 
-/** Counts the merged cells, and collects those that each replica lacks. */
+/** Counts the bytes of the merged cells, and collects the cells that each replica lacks. */
 class Merge {
   readonly missing: Buffer[][]
   isFull = false

@@ -4,8 +4,8 @@ import type { Span } from '../../base/telemetry/tracing'
 import type { Requester } from './operation'
 
 /**
- * Passes on the answer to a plain request that has continued as an atomic operation. It counts the
- * result as that of the plain request.
+ * Passes on the answer to a plain request that has continued as an atomic operation, and records
+ * the outcome and latency as those of the plain request.
  */
 export class TimedRequester implements Requester {
   constructor(

@@ -1,22 +1,22 @@
-/** Reads may pass this many tombstones in a partition before it is compared. */
+/** A partition is reported once reads have skipped this many tombstones in one period. */
 const PASSED_MAX = 10_000
 /** Fewer tombstones in one read cost less than the read itself, and are not counted. */
 const PILE_MIN = 64
-/** Each partition is reported once in this time. The store looks for proofs no more often. */
+/** A partition is reported at most once per period: the store does not try to purge more often. */
 const PERIOD_MS = 60_000
 
 /**
- * Finds partitions in which reads pass many tombstones. Only a comparison lets the store purge
- * them, so such a partition is compared next instead of in its turn. Pure.
+ * Finds partitions in which reads skip many tombstones. The store may purge tombstones only after
+ * repair has compared the replicas. So repair compares such a partition next, out of turn. Pure.
  */
 export class TombstonePiles {
   /** Called with a partition that should be compared. */
   onPile: (partition: number) => void = () => {}
-  /** The tombstones that were passed in this period. At most one entry for each partition. */
+  /** By partition: the tombstones that reads have skipped in this period. */
   private readonly passed = new Map<number, number>()
   private untilMs = Number.NEGATIVE_INFINITY
 
-  /** Counts the tombstones that one read has passed. A long read may come in several pages. */
+  /** Counts the tombstones that one read has skipped. A long read may come in several pages. */
   note(partition: number, tombstones: number, nowMs: number): void {
     if (tombstones < PILE_MIN) return
     if (nowMs >= this.untilMs) {

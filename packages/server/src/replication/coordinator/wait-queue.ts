@@ -26,7 +26,10 @@ const TAKEN_MAX = 1_024
 /** The requests of one source that wait at the `RequestGate`, in the order of their arrival. */
 export class WaitQueue {
   private waiters: Waiter[] = []
-  /** For each waiter, the gate's busy time at its arrival. Infinity if it is never refused. */
+  /**
+   * For each waiter, `RequestGate.busyMs` at its arrival. Infinity if the waiter is never refused
+   * as overloaded.
+   */
   private sincesMs: number[] = []
   private head = 0
 
@@ -45,7 +48,6 @@ export class WaitQueue {
     this.sincesMs.push(sinceMs)
   }
 
-  /** Removes the first waiter. The line must not be empty. */
   shift(): Waiter {
     invariant(this.size > 0, 'a line that has its turn is not empty')
     const waiter = this.waiters[this.head]!
@@ -58,7 +60,7 @@ export class WaitQueue {
     return waiter
   }
 
-  /** Removes the waiters for which `leaves` returns true. It must not use the line. */
+  /** Removes the waiters for which `leaves` returns true. `leaves` must not use this queue. */
   remove(leaves: (waiter: Waiter, sinceMs: number) => boolean): void {
     const { waiters, sincesMs } = this
     let kept = 0

@@ -43,22 +43,22 @@ import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
 import { WriteStep } from './write-core'
 
-/** A round is expected for this long after its ballot was made: see `settleStampedWrite`. */
+/** How long after its ballot a promised Paxos round is awaited: see `settleStampedWrite`. */
 const PROMISED_ROUND_MS = 500
-/** If the ballot is older, the replicas still get this long to show that they have a newer cell. */
+/** The shortest such wait, so that the replicas have time to report a newer cell. */
 const CELL_WAIT_MS_MIN = 50
 
 /** A write fails after this many rounds that found newer versions. More than one is rare. */
 const ROUNDS_MAX = 4
 /**
- * The share of the operations in flight that may be acknowledged writes which still wait for
- * replicas. Beyond it, a replica that is behind gets a hint instead.
+ * Lingering writes (acknowledged, but still awaiting some replica) may be this share of the
+ * operations in flight. Beyond it, a replica that is behind gets a hint instead.
  */
 const LINGERING_SHARE = 1 / 4
 /**
  * How long after its deadline a write may still be confirmed, if its client waits for that. This
- * outlasts the usual stall of a disk or a process. The write gets no new stamp in that time, so a
- * replica that takes it late does no more than it would with a hint.
+ * outlasts the usual stall of a disk or a process. The write gets no new stamp in that time, so
+ * applying it late is no different from delivering a hint.
  */
 const OVERDUE_MS = 1_000
 /** Outcomes that come with a stamp. */
@@ -73,9 +73,9 @@ const CARRIES_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
 type Reason = 'CASSIO_TIMEOUT' | 'CASSIO_FAILED' | CassioError
 
 /**
- * Serves writes and deletes: stamps the cell, sends it to every replica, and answers when the level
- * is reached. The operation continues until every replica has answered or the deadline has passed.
- * Replicas that have missed the write then get a hint.
+ * Serves plain writes and deletes: stamps the cell, sends it to every replica, and answers when the
+ * level is reached. `WriteCore` makes the decisions. The write then lingers until every replica has
+ * answered or the deadline has passed. Replicas that have missed the write get a hint.
  */
 export class WriteCoordinator implements WriteSink {
   /** Acknowledged writes that still wait for some replica, and their bytes. */
@@ -125,8 +125,8 @@ export class WriteCoordinator implements WriteSink {
 
   /**
    * @param cell Contains a valid cell at offset `at`, with an absolute expiry. The coordinator
-   * keeps the buffer until it answers, and writes the stamp into it, unless the client has given
-   * one.
+   * keeps the buffer until it answers. It writes the stamp into the cell, unless the client has
+   * chosen the stamp.
    * @param deadlineMs By this node's monotonic clock. After it, nothing more is sent.
    */
   put(
@@ -161,7 +161,7 @@ export class WriteCoordinator implements WriteSink {
       !hasGivenStamp(cell, at) &&
       view.isSole(partition)
     ) {
-      // There is nothing to coordinate.
+      // This node is the only replica, so there is nothing to coordinate.
       if (shared.stamper.stamp(cell, at + CELL_STAMP_AT, shared.ports.time.wallMs)) {
         shared.counters.writes += 1
         const page = this.pageOf(cell)
@@ -182,12 +182,15 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /**
-   * Like `put`, for a write whose earlier attempt may have taken effect. An atomic operation may
-   * have been done on top of that attempt, so this write is done as one, too: see `Task.isPlain`.
-   * LOCAL_QUORUM outside the home must not need another datacenter for that, so it does so only if
-   * its replicas show such an operation. Levels that are no quorum promise less, and use `put`.
+   * Like `put`, for the retry of a write whose earlier attempt may have taken effect. An atomic
+   * operation may have built on that attempt, and a plain retry would undo that operation. So at a
+   * quorum level the retry runs as an atomic operation, which recognises it: see `Task.isPlain`.
    *
-   * @param name The write's name, the same in each attempt.
+   * Outside the home datacenters, which run Paxos, LOCAL_QUORUM should not need another datacenter.
+   * There the retry is atomic only if the local replicas show an atomic change. Other levels
+   * promise less, and use `put`.
+   *
+   * @param name Identifies the write. It is the same in each attempt.
    */
   putAgain(
     requester: Requester,
@@ -241,9 +244,7 @@ export class WriteCoordinator implements WriteSink {
     )
   }
 
-  /**
-   * Makes an operation of a write that this node's store has not answered, or has just answered.
-   */
+  /** Turns a write of the single-replica fast path into a full `WriteOperation`. */
   private takeOver(single: SingleReplicaWrite): WriteOperation {
     const { requester, token, level, startedMs, deadlineMs, cell } = single
     const { shared } = this
@@ -303,7 +304,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /**
-   * Sends the same cell to the current replicas, under the same stamp, because they have changed.
+   * Sends the cell again under the same stamp, because the partition's replicas have changed.
    * @param epoch `KeyspaceRules.epoch` before the change.
    */
   replan(write: WriteOperation, epoch?: number): void {
@@ -324,13 +325,12 @@ export class WriteCoordinator implements WriteSink {
     if (!write.isWaiting) this.send(write)
   }
 
-  /** Returns the page in which a cell has just been written. Undefined if it lies elsewhere. */
+  /** Returns the memory page of a cell that came from `reserve`; undefined for other cells. */
   private pageOf(cell: Buffer): MemoryPage | undefined {
     const { page } = this.pages
     return cell === page.buffer ? page : undefined
   }
 
-  /** Handles WRITE_ACK of a peer. */
   onAck(write: WriteOperation, member: number, buffer: Buffer, from: number, to: number): void {
     const outcome = buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome
     const replica = write.replicaOf(member)
@@ -365,7 +365,7 @@ export class WriteCoordinator implements WriteSink {
     else if (this.remote.onPeerLost(write, member)) this.perform(write, core.judge())
   }
 
-  /** A receiver in another datacenter has not reached one of the replicas there. */
+  /** `receiver`, which relays the write within another datacenter, could not reach `replica`. */
   onUnforwarded(write: WriteOperation, receiver: number, replica: number): void {
     if (this.remote.bypass(write, receiver, 1 << replica)) this.perform(write, write.core.judge())
   }
@@ -433,7 +433,7 @@ export class WriteCoordinator implements WriteSink {
     this.sendNearby(write, ~remote)
   }
 
-  /** Sends the write to these replicas of this datacenter, and takes the next step. */
+  /** Sends the write to `replicas` (as bits), which are in this datacenter. */
   private sendNearby(write: WriteOperation, replicas: number): void {
     const { core, view, members } = write
     for (let replica = 0; replica < members.length; replica += 1) {
@@ -470,7 +470,7 @@ export class WriteCoordinator implements WriteSink {
     else if (step === WriteStep.restamp) this.restamp(write)
     else if (write.core.busy !== 0 && step !== WriteStep.serial && this.busy.awaits(write)) return
     else if (step === WriteStep.wait) return
-    // By now the client may have sent an overdue write again.
+    // An overdue write goes no further: the client may have retried it by now.
     else if (write.isOverdue) this.timeOut(write)
     else if (step !== WriteStep.serial) this.fail(write)
     else if (hasGivenStamp(write.cell, write.cellAt)) this.settleStamped(write)
@@ -478,7 +478,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   private fail(write: WriteOperation): void {
-    // The write begins anew with the newer map.
+    // The write starts again when the newer map arrives.
     if (write.core.isOutdated) this.shared.awaitMap(write)
     else this.giveUp(write, 'CASSIO_FAILED')
   }
@@ -519,7 +519,7 @@ export class WriteCoordinator implements WriteSink {
     this.shared.end(write)
   }
 
-  /** @param name The write's name, if an earlier attempt was sent under an unknown stamp. */
+  /** @param name Identifies the write, if an earlier attempt was sent under an unknown stamp. */
   private finishAsSerial(write: WriteOperation, name?: StampText): void {
     const { token, cell, cellAt, stampAt, deadlineMs, required, level } = write
     const { serial, counters } = this.shared
@@ -541,14 +541,14 @@ export class WriteCoordinator implements WriteSink {
     })
   }
 
-  /** Ends a write with a client's stamp that promises have kept from its level. */
+  /** Ends a write that Paxos promises have kept out, and whose stamp the client has chosen. */
   private settleStamped(write: WriteOperation): void {
     const { shared } = this
     const { token, deadlineMs, required, level } = write
     const { newest: ballot, isOutdated } = write.core
-    // Only a lock keeps out a write that is later than all ballots. It may succeed afterwards.
+    // If the write is above all ballots, a transaction's lock refused it. A retry may succeed.
     const isLocked = isLater(write.cell, write.stampAt, ballot, 0)
-    // The rounds of a sole replica write only changes, so an empty one would supersede nothing.
+    // A key's only replica writes nothing for an empty round, so there is no cell to wait for.
     if (isOutdated || isLocked || write.view.isSole(write.partition)) {
       this.fail(write)
       return
@@ -590,8 +590,8 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /**
-   * The disk may answer at any time, even after the process was stopped for long. So the clock is
-   * read again: a write that was stamped after its deadline would beat what was written meanwhile.
+   * Reads the clock anew, because the disk may answer very late, or the process may have been
+   * suspended. A write that was stamped after its deadline would beat what was written meanwhile.
    */
   private isTooLate(write: WriteOperation): boolean {
     return this.shared.ports.time.refresh() >= write.deadlineMs
@@ -600,7 +600,7 @@ export class WriteCoordinator implements WriteSink {
   private giveUp(write: WriteOperation, reason: Reason): void {
     invariant(!write.acknowledged, 'an acknowledged write never fails')
     const error = this.errorOf(write, reason)
-    // A write reported as not applied never takes effect.
+    // No hints otherwise: a write that is reported as not applied must never take effect.
     if (error.applied === 'unknown') this.shared.keepHints(write, write.cell, write.cellAt)
     this.shared.fail(write, error)
   }

@@ -13,44 +13,42 @@ import {
  * 1. The write is stamped and sent to all replicas. Each one applies it, reports that it holds a
  *    newer version (the write is dominated), or refuses.
  * 2. If as many replicas as the level requires hold the write, and none of them has a newer
- *    version, it is acknowledged.
- * 3. If one of them has a newer version, the write is stamped again above that one, and goes back
+ *    version, the write is acknowledged.
+ * 3. If one of them has a newer version, the write is restamped above that version, and goes back
  *    to step 1. Two quorums share a replica. So a write that begins after another was acknowledged
  *    at QUORUM always sees the other's stamp, and ends above it, whatever the clocks say.
- * 4. If too few replicas are left to reach the level, the write fails. Replicas that only had no
- *    space get it again first: see `BusyReplicas`.
+ * 4. If too few replicas are left to reach the level, the write fails. Before that, it is retried
+ *    on replicas that only lacked space: see `BusyReplicas`.
  *
  * Step 3 is needed only once. A version above the second stamp was not acknowledged when the write
  * began, so the two writes are concurrent, and either may count as the later one.
  *
  * Exceptions:
- * - If the client has given the stamp, it stays. A dominated write is then superseded.
- * - A replica with a repair cutoff refuses writes that are as old as it. If that keeps the write
- *   from its level, the write is stamped again above the repair cutoff.
- * - If a SERIAL operation has written a newer version, or has promises that keep the write out, the
- *   write is finished as a SERIAL operation. It must not just be stamped again: the other operation
- *   may have been done on top of this very write, which one replica had taken first. A write with
- *   a client's stamp keeps it, so it only remains to find out whether the write is superseded.
+ * - A stamp that the client has chosen never changes. If such a write is dominated, it is reported
+ *   as superseded.
+ * - A replica refuses stamps up to its repair cutoff, so that what repair has compared stays equal.
+ *   If that keeps the write from its level, the write is restamped above the cutoff.
+ * - If an atomic (SERIAL) operation has written a newer version, or its Paxos promises keep the
+ *   write out, the write is finished as an atomic operation. Restamping could apply it twice: the
+ *   atomic operation may have built on this very write, which one replica had taken first. For a
+ *   write with a client's stamp, it only remains to find out whether the write is superseded.
  *
- * While the replicas of a partition change, a write must reach its level among the current ones and
- * among the next ones (`ReplicaQuorum`). Replicas that do not count for the level get the write
- * and hints, but their answers decide nothing. Otherwise a write at LOCAL_QUORUM could come to
- * depend on another datacenter.
+ * While a partition moves, a write must reach its level among the present replicas and among the
+ * next ones (`ReplicaQuorum`).
+ *
+ * Replicas that do not count for the level get the write and hints, but their answers decide
+ * nothing. Otherwise a write at LOCAL_QUORUM could come to depend on another datacenter.
  */
 
-/** The next step for a write. */
 export const WriteStep = Object.freeze({
   wait: 0,
   /** Enough replicas hold the write, and none of them has a newer version: acknowledge it. */
   written: 1,
-  /**
-   * Enough replicas have answered, but one has a newer version: stamp the write above that, and
-   * send it again.
-   */
+  /** Enough replicas have answered, but one has a newer version: restamp and send again. */
   restamp: 2,
   /** Too few replicas can still answer. */
   failed: 3,
-  /** The write has conflicted with a SERIAL operation on the key, and must be done as one, too. */
+  /** The write has conflicted with an atomic operation, and must be finished as one too. */
   serial: 4,
 })
 export type WriteStep = (typeof WriteStep)[keyof typeof WriteStep]
@@ -59,31 +57,28 @@ const PENDING = 255
 const LOST = 254
 const UNSENT = 253
 
-/**
- * See the steps at the top of this file. Pure. An instance is used for one operation after the
- * other, so it fills its own slots instead of returning objects.
- */
+/** Pure. Instances are pooled, and keep results in their own fields to avoid allocations. */
 export class WriteCore {
   /** The replicas that hold the write durably, as bits. */
   holding = 0
   private quorum!: RowQuorum
-  /** The newest stamp that replicas have named, either of a newer version or of a repair cutoff. */
+  /** The highest stamp that replicas have reported: a version, repair cutoff or ballot. */
   readonly newest = Buffer.alloc(STAMP_BYTES)
   dominated = false
   /** A replica has refused because its cluster map lists other replicas for the partition. */
   isOutdated = false
   /** The replicas that have not answered yet, as bits. */
   pending = 0
-  /** The replicas that count and had no space for the write, as bits. */
+  /** The replicas that count for the level and had no space for the write, as bits. */
   busy = 0
-  /** Whether the round pauses for these replicas, and how often it has. */
+  /** Whether the write is pausing before a retry on the busy replicas, and how often it has. */
   isPaused = false
   pauses = 0
   private isBelowCutoff = false
-  /** A replica has reported a SERIAL operation. */
+  /** A replica has reported a newer cell of an atomic operation, or a Paxos promise. */
   private metSerial = false
   private keepStamp = false
-  /** The write's stamp is above that of every write that was acknowledged when it began. */
+  /** See `begin`. */
   private isAbove = false
   private outcomes = new Uint8Array(8)
   private replicas = 0
@@ -142,16 +137,14 @@ export class WriteCore {
     return busy
   }
 
-  /** Whether a replica's answer is still missing. */
   isPending(replica: number): boolean {
     return replica < this.replicas && this.outcomes[replica] === PENDING
   }
 
   /**
-   * Ignores an answer that is repeated, or was not asked for.
-   * @param newest Contains a stamp at offset `newestAt`. With `dominated` and `serialStands` it is
-   * that of the newer version, with `belowRepairCutoff` that of the repair cutoff, and with `promised` the
-   * ballot.
+   * Records a replica's answer. Ignores an answer that is repeated, or was not asked for.
+   * @param newest Contains a stamp at offset `newestAt`: the newer version's for `dominated` and
+   * `serialStands`, the cutoff for `belowRepairCutoff`, and the ballot for `promised`.
    */
   onOutcome(replica: number, outcome: ReplicaOutcome, newest?: Buffer, newestAt = 0): WriteStep {
     if (!this.isPending(replica)) return WriteStep.wait
@@ -166,7 +159,7 @@ export class WriteCore {
     return this.judge()
   }
 
-  /** Whether the replica counts for the level, now or after the row's move. */
+  /** Whether the replica counts for the level, now or after the partition's move. */
   counts(replica: number): boolean {
     return (this.voters & (1 << replica)) !== 0
   }
@@ -205,10 +198,7 @@ export class WriteCore {
     return this.quorum.joint.isMet(this.holding)
   }
 
-  /**
-   * How many replicas hold the write, for messages. A node that is only joining them does not
-   * count.
-   */
+  /** How many replicas hold the write, not counting those that are only joining. */
   get received(): number {
     return this.quorum.present.count(this.holding)
   }
@@ -248,7 +238,7 @@ export class WriteCore {
     return this.holding >>> 0 === -1 >>> (32 - this.replicas)
   }
 
-  /** Whether the replica has missed the write, and would take it later. */
+  /** Whether the replica has missed the write, and would accept it later as a hint. */
   wantsHint(replica: number): boolean {
     if (this.isHeldBy(replica)) return false
     const outcome = this.outcomes[replica]!
@@ -277,7 +267,7 @@ export class WriteCore {
     return this.quorum.joint.isMet(this.holding | this.pending)
   }
 
-  /** Whether they can together with the busy replicas. */
+  /** Whether the missing answers and the busy replicas together can complete the level. */
   get mayReachLater(): boolean {
     return this.quorum.joint.isMet(this.holding | this.pending | this.busy)
   }

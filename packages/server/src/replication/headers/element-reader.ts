@@ -5,7 +5,7 @@ import { KeptReads } from './kept-reads'
 import { KnownElements, type StoredPage } from './known-elements'
 import { elementsIn, nameIn, type OwnCells, valueIn } from './own-cells'
 
-/** Where the cells of a generation are read. */
+/** Where the element cells of one large collection (one `Generation`) are read. */
 export interface CellSource {
   readonly generation: Generation
   readonly partition: number
@@ -17,7 +17,7 @@ export interface CellSource {
   readonly isOwnEnough: () => boolean
   /** Called with each cell that a result depends on, tombstones included. */
   readonly onCell?: ((cell: Buffer) => void) | undefined
-  /** Called when a slice has added to the known elements. */
+  /** Called when a slice (a read from the replicas) has added to the `KnownElements`. */
   readonly onLoaded?: () => void
 }
 
@@ -28,25 +28,27 @@ interface RangeGuess {
 }
 
 const EMPTY: StoredPage = { elements: [], isComplete: true }
-/** One slice asks for at most this many keys or ranges, and for this many cells of a range. */
+/** Limits of one slice: its keys, its ranges, and the cells of each range. */
 const SLICE_KEYS_MAX = 1_024
 const SLICE_RANGES_MAX = 128
 const SLICE_CELLS_MAX = 4_096
-/** Shared elements are read this far ahead, because queues will soon ask for the next ones. */
+/** Extra cells to read into a shared cache, because a queue will soon pop the next elements. */
 const READ_AHEAD_CELLS = 32
 
 /**
- * Reads the cells of one generation without waiting. It answers from what is known, and otherwise
- * guesses. `confirm` then reads all guessed cells together.
+ * Reads the elements of one large collection synchronously, because commands and scripts cannot
+ * wait. It answers from `KnownElements` if it can. Otherwise it guesses: it returns what this
+ * node's replica has, or nothing. Afterwards `confirm` reads all guessed cells from the replicas
+ * together. If a guess was wrong, the command must run again.
  */
 export class ElementReader {
-  /** Its user fills it. It may have guesses, so it is forgotten with them. */
+  /** A cache that `OpenCollection` fills. It may contain guesses, so `forget` clears it too. */
   readonly kept = new KeptReads()
   private readonly guessed = new KeyMap<Buffer | undefined>()
   private guessedRanges: RangeGuess[] = []
   private readonly isShared: boolean
 
-  /** @param known Elements that other operations use too. */
+  /** @param known A cache of elements that is shared with other operations. */
   constructor(
     readonly source: CellSource,
     private known?: KnownElements,
@@ -71,7 +73,7 @@ export class ElementReader {
     return value
   }
 
-  /** Returns up to `limit` elements of a range that is not empty. */
+  /** Returns up to `limit` elements. The range must not be empty. */
   page(range: NameRange, limit: number): StoredPage {
     const known = this.known?.page(range, limit)
     if (known !== undefined) return known
@@ -87,9 +89,9 @@ export class ElementReader {
   }
 
   /**
-   * Reads what was guessed, and forgets the guesses.
+   * Reads the guessed cells from the replicas, and forgets the guesses.
    * @param onSlice Called when a slice has been answered. Many or large guesses take several.
-   * @returns whether all were right. @throws CassioError like all reads.
+   * @returns whether all guesses were right. @throws CassioError like all reads.
    */
   async confirm(deadlineMs: number, onSlice?: () => unknown): Promise<boolean> {
     const known = this.known ?? new KnownElements()
@@ -121,8 +123,9 @@ export class ElementReader {
   }
 
   /**
-   * Returns the ranges for the next slice. Those with the same end are first tried as one, because
-   * pops ask for one element after the other. Each further slice asks for more, to pass tombstones.
+   * Returns the ranges for the next slice, with the number of cells to ask of each. The first slice
+   * joins ranges with the same end, because pops ask for one element after the other. Each further
+   * slice asks for more cells, to get past tombstones.
    */
   private rangesFor(open: readonly RangeGuess[], slices: number): Map<NameRange, number> {
     const byEnd = new KeyMap<[NameRange, number]>()

@@ -21,7 +21,7 @@ import { LongScans, type ScanPorts } from './long-scans'
 import { type Lineage, OpenCollection } from './open-collection'
 import { nameIn } from './own-cells'
 
-/** This node's memory of a generation. */
+/** What this node remembers about one large collection: see `GenerationMemory`. */
 export interface CachedGeneration {
   /** A quorum has the cells of all changes up to this stamp. */
   readonly written: StampText
@@ -31,29 +31,28 @@ export interface CachedGeneration {
   readonly mustRenew: boolean
 }
 
-/** The parts of the node that a session uses. */
 export interface SessionHost extends ScanPorts {
-  /** See `LISTED_BYTES_MAX`. */
   readonly listedBytesMax: number
   sourceOf(generation: Generation, level: ConsistencyCode): CellSource
   remembered(key: Buffer, header: Header): CachedGeneration
-  /** See `proven-header.ts`. */
+  /** Whether a read outside the home datacenters may trust its local replicas' elements. */
   isProven(key: Buffer, header: Header): Promise<boolean>
-  /** Returns a generation that has no cells, in the partition of a key. */
+  /** Returns a new `Generation`, without cells, in the partition of `key`. */
   newGeneration(key: Buffer, moment: string): Generation
   /** The time for the stamps of changes. */
   stampTimeMs(): number
 }
 
 /**
- * 'change': the session belongs to a round or a transaction. These check afterwards that their
- * headers are still current. So it does no harm if a cell is newer than a header.
+ * 'change': the session belongs to a Paxos round or a transaction. These check afterwards that
+ * their headers are still current. So it does no harm if a cell is newer than its header.
  *
- * A level: the session belongs to a read. At a quorum it notices newer cells: see `isOutdated`.
+ * A consistency level: the session belongs to a read. At a quorum level, the session notices cells
+ * that are newer than their header: see `isOutdated`.
  */
 export type SessionMode = 'change' | ConsistencyCode
 
-/** One operation reads at most this much besides long scans. An element counts `ELEMENT_BYTES`. */
+/** The most that one operation reads, besides long scans. Each element adds `ELEMENT_BYTES`. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 const ELEMENT_BYTES = 48
 /** See `isOvertaken`. */
@@ -67,21 +66,27 @@ interface Source {
 }
 
 /**
- * The large collections of one round, one attempt of a transaction, or one read. Its operations
- * run, `confirm` checks their guesses, and they run again until all guesses were right.
+ * Gives access to large collections during one Paxos round, one attempt of a transaction, or one
+ * read. The session's operations run synchronously, on guessed elements (`ElementReader`). Then
+ * `confirm` checks the guesses, and the operations run again until all guesses were right. Each
+ * such pass is called a run.
  *
- * Only the last header of a key is stored, so all its changes in one session share a stamp.
+ * Only the last header of a key is stored, so all changes of a key in one session share a stamp.
+ * "Rule n" refers to the list in `headers.ts`.
  */
 export class ElementSession {
   /** Whether an operation has found or made a large collection. */
   isUsed = false
-  /** Whether a read has found a cell that is newer than its header. It must begin again. */
+  /** Whether a read has found a cell that is newer than its header, and so must start again. */
   isOutdated = false
-  /** The most bytes of changes that one of its headers lists. */
+  /** The most bytes of changes that any header made in this run lists. */
   listedBytes = 0
-  /** The bytes that the current run has read, and the share of its earlier operations. */
+  /** The bytes read in the current run. `readBefore` is the part that earlier operations read. */
   readBytes = 0
-  /** Whether a lock is better, because several attempts have failed, or one after a long scan. */
+  /**
+   * Whether the caller should lock the key first, because other writers keep overtaking it: several
+   * attempts have failed after waiting for elements, or one has failed after a long scan.
+   */
   readonly isOvertaken: boolean
   /** How many earlier attempts have waited for elements, and whether this one has. */
   private readonly slowAttempts: number
@@ -89,7 +94,7 @@ export class ElementSession {
   private readBefore = 0
   private state: SessionState | undefined
 
-  /** @param earlier An attempt of the same operations. The results of its scans may still hold. */
+  /** @param earlier The previous attempt. The results of its long scans may be reused. */
   constructor(
     private readonly host: SessionHost,
     private readonly mode: SessionMode,
@@ -108,7 +113,11 @@ export class ElementSession {
     return state === undefined || !(state.scans.isWanted || state.readers.some(hasGuessed))
   }
 
-  /** Whether `confirm` would read a quorum outside the home. That counts only if `areProven`. */
+  /**
+   * Whether `confirm` would read at LOCAL_QUORUM outside the home (the datacenters that run Paxos).
+   * Elements are written at QUORUM, which waits only for the home. So such a read is valid only if
+   * `areProven`.
+   */
   get needsProof(): boolean {
     return !this.isConfirmed && this.state!.outside.length > 0
   }
@@ -119,8 +128,9 @@ export class ElementSession {
   }
 
   /**
-   * Whether the current run needs a long scan. No further operation should begin then: it would not
-   * find the changes that follow from the scan, and its own scans would be in vain.
+   * Whether the current run needs a long scan (`LongScans`). No further operation should begin
+   * then: it would not see the changes that follow from the scan, and its own scans would be in
+   * vain.
    */
   get hasLongScan(): boolean {
     return this.state?.scans.isUsed === true
@@ -131,7 +141,7 @@ export class ElementSession {
     this.readBefore = this.readBytes
   }
 
-  /** Like `headerOf`, but decodes each value once. */
+  /** Decodes a header, once for each value. */
   headerOf(value: StoredValue, key: Buffer): Header {
     if (value instanceof HeaderValue) return value.header
     const { decoded } = this.use()
@@ -147,7 +157,7 @@ export class ElementSession {
     return new OpenCollection(own, lineage)
   }
 
-  /** Begins a generation without elements. */
+  /** Creates an empty large collection, with a new `Generation`. */
   create(key: Buffer, type: number): OpenCollection {
     const state = this.use()
     const generation = this.host.newGeneration(key, momentOf(this.stampAbove(state, NO_STAMP)))
@@ -157,7 +167,7 @@ export class ElementSession {
     return this.open(key, Header.of(fields, new ChangeList()))
   }
 
-  /** Whether this session has begun a generation, so that nothing else knows it. */
+  /** Whether this session has created the generation, so that nothing else knows of it yet. */
   hasCreated({ id }: Generation): boolean {
     return this.state?.created.has(id) === true
   }
@@ -200,7 +210,7 @@ export class ElementSession {
     return this.state
   }
 
-  /** Prepares a stored header for commands: it lists only what may not be written yet (rule 3). */
+  /** Prepares a stored header for commands: drops the changes known to be written (rule 3). */
   private adopt(state: SessionState, key: Buffer, stored: Header): [Header, Lineage] {
     const { reader, remembered } = this.sourceFor(state, key, stored)
     const { written, mustRenew } = remembered
@@ -239,7 +249,7 @@ export class ElementSession {
     return [header, lineage]
   }
 
-  /** All runs use the same source, so that each finds what the ones before have read. */
+  /** Returns a collection's reader. Runs share it, so each finds what earlier runs have read. */
   private sourceFor(state: SessionState, key: Buffer, header: Header): Source {
     const { generation, written, latest } = header.fields
     const { host, mode } = this
@@ -253,7 +263,7 @@ export class ElementSession {
     let cells = host.sourceOf(generation, mode === 'change' ? ConsistencyLevel.QUORUM : mode)
     if (cells.level === ConsistencyLevel.LOCAL_QUORUM) state.outside.push([key, header])
     if (mode === ConsistencyLevel.QUORUM || mode === ConsistencyLevel.LOCAL_QUORUM) {
-      // An element that the header does not list was last changed up to `written` (rule 4).
+      // An element that the header does not list was last changed at or before `written` (rule 4).
       const onCell = (cell: Buffer) => {
         if (stampText(cell, CELL_STAMP_AT) <= written) return
         if (header.changes.get(nameIn(cell)) === undefined) this.isOutdated = true
@@ -289,14 +299,14 @@ export class ElementSession {
   }
 }
 
-/** Most sessions meet no large collection, and need none of this. */
+/** Created lazily, because most sessions meet no large collection. */
 class SessionState {
-  /** Maps each header that was opened or made to the one that commands use, and its lineage. */
+  /** Maps each header that was opened or made to the header that commands use, and its lineage. */
   readonly derived = new Map<Header, [Header, Lineage]>()
   readonly decoded = new Map<Buffer, Header>()
   readonly sources = new KeyMap<Source>()
   readonly readers: ElementReader[] = []
-  /** The collections that are read at LOCAL_QUORUM outside their home. */
+  /** The collections that are read at LOCAL_QUORUM outside their home datacenters. */
   readonly outside: [key: Buffer, header: Header][] = []
   readonly created = new Set<string>()
   nowMs: number | undefined

@@ -9,7 +9,10 @@ export interface ElementWriterParts {
   readonly memory: GenerationMemory
   readonly partitions: () => PartitionAccess
   readonly partitionOf: (generation: Generation) => number
-  /** Creates a generation's first cell atomically, unless it exists. @throws CassioError. */
+  /**
+   * Creates a generation's first cell, which names the collection's key, unless that cell exists.
+   * @throws CassioError.
+   */
   readonly createFirstCell: (
     generation: Generation,
     key: Buffer,
@@ -27,17 +30,20 @@ export interface WriterLimits {
   readonly mutationBytes: number
   /** While a header with more bytes of changes is being written, commands on its key wait. */
   readonly waitingBytes: number
-  /** The header of a key that rests may go on listing this many bytes. */
+  /** The header of an idle key may go on listing this many bytes. Longer lists are shortened. */
   readonly restingBytes: number
 }
 
 const MUTATION_MS = 5_000
-/** After this many failures the changes are left to the key's next round. */
+/** After this many failures, the changes are left to the key's next atomic operation. */
 const ATTEMPTS_MAX = 3
 const RETRY_MS = 200
-/** A key rests if no header has been decided for this long. */
+/** A key is idle if no header has been decided for this long. */
 const REST_MS = 100
-/** This many refused generations are remembered. Others get new stamps because theirs are old. */
+/**
+ * The most generations in `refused`. Forgetting one is harmless, because changes that stay listed
+ * for long get new stamps anyway.
+ */
 const REFUSED_MAX = 1_024
 
 interface Backlog {
@@ -48,8 +54,9 @@ interface Backlog {
 }
 
 /**
- * Writes the changes that decided headers list, as plain cells at QUORUM (rule 2). A key has one
- * batch at a time; headers that are decided meanwhile become the next one.
+ * Writes the element changes that a decided header lists, as plain cells at QUORUM (rule 2 in
+ * `headers.ts`). One header per key is written at a time. Of the headers that are decided
+ * meanwhile, only the latest is written next.
  *
  * No client waits for this, and nothing is lost if it fails: the header goes on listing the changes
  * until some node has seen them written.
@@ -65,7 +72,7 @@ export class ElementWriter {
 
   constructor(private readonly parts: ElementWriterParts) {}
 
-  /** @param header Must be decided. The cells of an undecided one could never be taken back. */
+  /** @param header Must be decided by Paxos: cells that were written cannot be taken back. */
   write(key: Buffer, name: string, header: Header): void {
     if (this.closed) return
     const backlog = this.backlogs.get(name) ?? { header, writing: undefined, resting: undefined }
@@ -83,7 +90,7 @@ export class ElementWriter {
     return this.refused.has(id)
   }
 
-  /** Returns a promise if commands on a key must wait. It never rejects. */
+  /** Returns a promise if commands must wait for the key's long list of changes. Never rejects. */
   whenShort(name: string): Promise<void> | undefined {
     const backlog = this.backlogs.size === 0 ? undefined : this.backlogs.get(name)
     const isLong =
@@ -119,7 +126,7 @@ export class ElementWriter {
     this.size -= 1
   }
 
-  /** @returns whether the changes are written, or need new stamps. */
+  /** @returns true if the changes are written or need new stamps; false after other failures. */
   private async tryWriting(key: Buffer, header: Header): Promise<boolean> {
     const { refused } = this
     const { id } = header.fields.generation

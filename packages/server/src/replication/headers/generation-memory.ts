@@ -2,11 +2,10 @@ import type { ElementChange, Generation, Header } from '@cassiopeia/collections'
 import { BoundedMap, type StampText } from '@cassiopeia/protocol'
 import { KnownElements } from './known-elements'
 
-/** This node's knowledge of one generation. */
 export interface GenerationState {
   /** A quorum has the cells of all changes up to this stamp. */
   written: StampText
-  /** Replaced, and never emptied: operations in progress go on with the former one. */
+  /** Replaced instead of emptied, because operations in progress go on using the old object. */
   known: KnownElements | undefined
   /** The memory that the state took when it was last used. */
   bytes: number
@@ -14,18 +13,19 @@ export interface GenerationState {
 
 /** The memory of a state without elements. */
 const STATE_BYTES = 512
-/** One generation may take this part of the memory. */
+/** One generation may take this share of the memory. */
 const SHARE_MAX = 1 / 8
-/** All names lie below this, because their characters are bytes. */
+/** Sorts above all element names, because their characters are bytes. */
 const NAMES_END = '\u0100'
 
 /**
- * Remembers, for the generations that this node has changed last, up to which stamp their cells are
- * written (rule 3), and some of their elements.
+ * A cache for the large collections (generations) that this node has changed last. For each, it
+ * holds the stamp up to which the changes are written as cells (rule 3 in `headers.ts`), and some
+ * of the elements.
  *
- * A known element is always decided, and at least as new as `written`. So it is right for every
+ * A cached element is always decided, and at least as new as `written`. So it is right for every
  * current header that does not list it: a later change would be listed. If a header shows that
- * another node has written further cells, all elements are forgotten.
+ * another node has written further cells, all elements of that collection are forgotten.
  */
 export class GenerationMemory {
   /** The least recently used is first. */
@@ -56,7 +56,7 @@ export class GenerationMemory {
 
   /**
    * Records that a quorum has all changes of a decided header.
-   * @param changes All its changes above `from`, up to which they were written before.
+   * @param changes The header's changes above the stamp `from`. The others were written before.
    */
   onWritten(header: Header, from: StampText, changes: readonly ElementChange[]): void {
     const { generation, latest } = header.fields
@@ -66,14 +66,14 @@ export class GenerationMemory {
     state.written = latest
     if (header.listedBytes > this.bytesMax * SHARE_MAX) state.known = this.newKnown()
     else {
-      // The first changes of a generation are all its elements.
+      // A new collection's header lists all its elements, so no other name exists.
       if (isWhole) state.known?.clear('', NAMES_END)
       state.known?.apply(changes)
     }
     this.touch(generation.id, latest)
   }
 
-  /** Counts the elements that have become known since a generation was last used. */
+  /** Updates the generation's memory use, after a read has added known elements. */
   recount({ id }: Generation): void {
     const state = this.states.get(id)
     if (state !== undefined) this.touch(id, state.written)

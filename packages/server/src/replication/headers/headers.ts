@@ -49,22 +49,29 @@ import { LISTED_BYTES_MAX } from './open-collection'
 import { OwnCells } from './own-cells'
 
 /**
- * A large collection is a header under its key, and one plain cell for each element. Replicas
- * decide on the header as on any key, and know nothing of collections.
+ * Stores large collections (hashes, lists, sets, sorted sets, streams). Such a collection is a
+ * header under its key, and one plain cell for each element. The header is changed by Paxos like
+ * any other value. Replicas know nothing of collections.
  *
- * 1. An operation lists its changes in the header, with a stamp above the header's latest one
+ * The header is also a small write-ahead log: it lists the latest changes of elements until their
+ * cells are written. The other files of this folder cite these rules by number:
+ *
+ * 1. An operation lists its changes in the header, with a stamp above the header's latest stamp
  *    (`OpenCollection`).
  * 2. Once that header is decided, its coordinator writes the changes as cells (`ElementWriter`).
- * 3. The next header repeats all changes but those that this node has seen written
+ * 3. The next header lists the changes again, except those that this node has seen written
  *    (`GenerationMemory`).
- * 4. An element that the header lists has the value given there. For others the newest cell of a
- *    quorum counts, read after the header (`ElementReader`). If a cell is newer than the header, a
- *    read begins again, and a round or transaction fails to commit (`ElementSession`).
- * 5. A sole replica writes the cells and a header without a list as one group (`withCells`).
- * 6. Deleting or overwriting the key ends the `Generation`, whose cells are removed later.
+ * 4. An element that the header lists has the value given there. For other elements the newest cell
+ *    of a quorum counts, read after the header (`ElementReader`). If a cell is newer than the
+ *    header, a read starts again, and a Paxos round or transaction fails to commit
+ *    (`ElementSession`).
+ * 5. A key's only replica writes the cells and a header without a list together (`withCells`).
+ * 6. A `Generation` is the life of one collection, and its id is part of each element's key.
+ *    Deleting or overwriting the key ends the generation, whose cells are removed later.
  *
- * Rejected: to write header and cells together. A cell that has reached a minority of the replicas
- * was never decided, but has the newest stamp, so reads would return it and repair would spread it.
+ * Rejected: to write header and cells together on several replicas. A cell that has reached only a
+ * minority was never decided, but has the newest stamp, so reads would return it and repair would
+ * spread it.
  *
  * @see docs/internals/collections.md
  */
@@ -98,17 +105,19 @@ export interface HeaderWithCells {
 }
 
 const KIB = 1024
-/** The memory for stamps and elements of recently changed generations. */
+/** The size of `GenerationMemory`. */
 const MEMORY_BYTES = 16 * KIB * KIB
-/** Changes that have been listed for this long get new stamps with the next one. */
+/**
+ * Changes that have been listed for this long get new stamps with the collection's next change,
+ * because a repair cutoff may refuse their old stamps.
+ */
 const RENEWED_AFTER_MS = 1_000
 const KICK_MS = 5_000
 
-/** The large collections on this node: see the rules above. */
 export class Headers implements SessionHost {
   /** Set once the node has a coordinator. */
   partitions!: PartitionAccess
-  /** Called when a read of this node's replica has passed tombstones. */
+  /** Called when a read of this node's replica has skipped tombstones. */
   onTombstones: (partition: number, count: number) => void = () => {}
   readonly timers: Timers
   readonly time: { refresh(): number }
@@ -170,20 +179,23 @@ export class Headers implements SessionHost {
   }
 
   /**
-   * Called with each cell that this node has had decided. It must not be changed afterwards.
+   * Called with each cell that a Paxos round of this node has decided. Starts writing the changes
+   * that a header lists (rule 2). The caller must not change the buffer afterwards.
    * @param isChanged False if the round has only confirmed what it found.
    */
   onDecided(key: Buffer, cell: Buffer, isChanged: boolean): void {
     if (!isHeaderCell(cell, 0)) return
     const stored = cellValue(cell, 0)
     if (stored.length < HeaderField.summary) return
-    // A short list may stay for ever, and its stamps may be too old for cells by now.
+    // An unchanged header may keep a short list for ever. Writing that list again is pointless: a
+    // repair cutoff may refuse its old stamps by now.
     if (listedBytesOf(stored) <= (isChanged ? 0 : this.limits.restingBytes)) return
     this.writer.write(key, key.toString('latin1'), Header.decode(stored, key))
   }
 
   /**
-   * Returns a promise if commands on a key must wait until its header lists less. It never rejects.
+   * Returns a promise, which never rejects, if commands on a key must wait until its header's long
+   * list of changes is written.
    * @param name The key's bytes as latin1.
    */
   whenShort(name: string): Promise<void> | undefined {
@@ -191,7 +203,8 @@ export class Headers implements SessionHost {
   }
 
   /**
-   * Moves a header's changes into cells, for a sole replica that stores both in this turn (rule 5).
+   * Moves a header's changes into cells, for a key's only replica, which stores both in this turn
+   * of the event loop (rule 5).
    * @param bytesMax The limit for the cells.
    * @returns undefined if the value must be stored as it is.
    */
@@ -208,7 +221,8 @@ export class Headers implements SessionHost {
     if (written === latest || header.listedBytes > bytesMax || !this.isAlone(partition)) {
       return undefined
     }
-    // Only an atomic operation can create a first cell that a RENAME may have written.
+    // If an earlier session has created the generation, a RENAME may have written its first cell
+    // (which names the collection's key) by now. Only an atomic operation can check that.
     if (header.isNew && !elements.hasCreated(generation)) return undefined
     const changes = header.changes.all()
     const oldestMs = stampTextMs(changes[0]?.stamp ?? latest)
@@ -225,7 +239,7 @@ export class Headers implements SessionHost {
     this.writer.close()
   }
 
-  /** @param wanted In the home, LOCAL_QUORUM becomes QUORUM. */
+  /** @param wanted In the home datacenters, LOCAL_QUORUM is raised to QUORUM. */
   sourceOf(generation: Generation, wanted: ConsistencyCode): CellSource {
     const { QUORUM, LOCAL_QUORUM } = ConsistencyLevel
     const partition = this.partitionOf(generation)
@@ -249,7 +263,7 @@ export class Headers implements SessionHost {
 
   remembered(key: Buffer, header: Header): CachedGeneration {
     const { generation } = header.fields
-    // A sole replica has all cells at hand.
+    // A key's only replica reads elements from its own store, and needs no cache of them.
     const { written, known } = this.isAlone(this.partitionOf(generation))
       ? { written: this.memory.writtenOf(header), known: undefined }
       : this.memory.stateOf(header)
@@ -278,13 +292,14 @@ export class Headers implements SessionHost {
 
   stampTimeMs(): number {
     const { stamper } = this.parts
-    // Replicas would refuse the cells of a stamp that is far ahead, and of all stamps above it.
+    // If this node's clock is not trusted, avoid it: replicas would refuse cells whose stamp is far
+    // ahead, and each later change of the collection needs a stamp above that one.
     return stamper.refusal() === undefined ? stamper.hybridMs : stamper.clock.frontMs
   }
 
   /**
-   * Begins a round on a key whose long list another node has left. The list may be too long for any
-   * transaction to add to it.
+   * Runs an empty operation on the key, so that this node writes the long list of changes that
+   * another node has left in the header. The list may be too long for any transaction to add to it.
    */
   private resume(key: Buffer): void {
     const untilMs = this.time.refresh() + KICK_MS
@@ -292,8 +307,9 @@ export class Headers implements SessionHost {
   }
 
   /**
-   * Removes written changes from a header. That is no change of the key. New stamps are one: a
-   * transaction that has read the header before would give its changes lower ones.
+   * Removes written changes from a header, which does not count as a change of the key. If a repair
+   * cutoff has refused the changes, gives them new stamps instead. That does count as a change:
+   * otherwise a transaction that has read the old header would give its own changes lower stamps.
    */
   private shortened(key: Buffer, found: StoredValue | undefined, elements: ElementSession) {
     if (found?.kind !== HEADER_KIND) return {}

@@ -11,7 +11,7 @@ const BYTES_MAX = 64 * 1024 * 1024
 const ELEMENT_BYTES = 200
 
 /**
- * The long pages and values that one run has read from cells. A script or transaction may search
+ * Caches the long pages and values that one run of a script or transaction has read. It may search
  * one list hundreds of times, or pass the root of one tree thousands of times.
  */
 export class KeptReads {

@@ -2,7 +2,7 @@ import type { Element, ElementChange } from '@cassiopeia/collections'
 import { type NameRange, SortedNames } from '@cassiopeia/collections'
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** The first elements of a range, as cells have them. */
+/** The first elements of a range as stored in cells, without the header's listed changes. */
 export interface StoredPage {
   /** At least one, unless the page is complete. */
   readonly elements: readonly Element[]
@@ -21,20 +21,20 @@ interface Span {
 }
 
 /**
- * The cells of one generation that a quorum has confirmed: single elements, and spans of names in
- * which all elements are known. Names and values are kept as latin1, so that no entry keeps a large
- * buffer alive.
+ * Caches the elements of one large collection that a quorum has confirmed: single elements, and
+ * spans of names in which all elements are known. Names and values are kept as latin1 strings, so
+ * that no entry keeps a large buffer alive.
  */
 export class KnownElements {
   /** An estimate of the memory in use. */
   bytes = 0
-  /** Null: the element does not exist. Within spans, those have no entry. */
+  /** Null: the element does not exist. Within a span, an absent element has no entry. */
   private readonly values = new KeyMap<string | null>()
-  /** The existing elements within spans. */
+  /** The names of the elements that exist within spans. */
   private readonly names = new SortedNames()
   /** Sorted; they neither overlap nor touch. */
   private readonly spans: Span[] = []
-  /** The changes that were written since each slice in progress began. */
+  /** For each slice (read from the replicas) in progress: the changes written since it began. */
   private readonly loads = new Set<(readonly ElementChange[])[]>()
 
   /** @returns null if the element does not exist; undefined if that is unknown. */
@@ -64,7 +64,10 @@ export class KnownElements {
     return { elements, isComplete: rest === undefined }
   }
 
-  /** Returns a range from its first unknown name on: itself, a part, or undefined. */
+  /**
+   * Cuts the known start off a range. Returns `range` itself if nothing is cut, and undefined if
+   * the whole range is known.
+   */
   unknownPartOf(range: NameRange): NameRange | undefined {
     const { lower, upper, isReverse } = range
     const span = this.spanAt(isReverse ? upper : lower, isReverse)
@@ -83,7 +86,7 @@ export class KnownElements {
     if (isInSpan) this.names.add(name)
   }
 
-  /** Records that a span has no elements but those that `set` is given next. */
+  /** Records that the span has no elements, except those that the caller passes to `set` next. */
   clear(lower: string, upper: string): void {
     const { spans } = this
     for (const name of [...this.names.within({ lower, upper, isReverse: false })]) this.remove(name)
@@ -98,15 +101,15 @@ export class KnownElements {
     this.bytes += (1 - (to - from)) * ENTRY_BYTES
   }
 
-  /** Takes over changes whose cells a quorum has stored. */
+  /** Applies changes whose cells a quorum has stored. */
   apply(changes: readonly ElementChange[]): void {
     for (const missed of this.loads) missed.push(changes)
     for (const { name, value } of changes) this.set(name, value)
   }
 
   /**
-   * Waits for a slice, and records its cells by `keep`. The slice may lack changes that were
-   * written while it was in progress, so those are applied again.
+   * Waits for a slice, and records its cells through `keep`. The slice may lack changes that were
+   * written while it was in progress, so those changes are applied again.
    */
   async load<Answer>(slice: () => Promise<Answer>, keep: (answer: Answer) => void): Promise<void> {
     const missed: (readonly ElementChange[])[] = []
@@ -127,7 +130,7 @@ export class KnownElements {
     this.bytes -= ENTRY_BYTES + name.length + (value?.length ?? 0)
   }
 
-  /** Returns the span that contains a name, or the names just below it. */
+  /** Returns the span that contains `name` or, with `isBelow`, the names just below it. */
   private spanAt(name: string, isBelow: boolean): Span | undefined {
     const span = this.spans[this.firstSpanTo(name)]
     if (span === undefined) return undefined

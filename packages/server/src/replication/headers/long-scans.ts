@@ -13,20 +13,21 @@ import { OpenCollection, type ScanInputs } from './open-collection'
 /** A scan that reads more elements or bytes continues in the background. */
 export const SHORT_SCAN_ELEMENTS = 2_048
 const SHORT_SCAN_BYTES = 2 * 1024 * 1024
-/** A read of no names is a pause between computations, which count like this many elements. */
+/** A scan reads no names to pause a long computation. A pause counts as this many elements. */
 const PAUSE_ELEMENTS = 512
-/** The limit for the results that one operation keeps. Each counts by what its scan has read. */
+/** The limit for the scan results that one operation keeps, measured by what the scans read. */
 const RESULTS_BYTES_MAX = 4 * VALUE_BYTES_MAX
 /** A node runs this many long scans at a time. Each may collect `VALUE_BYTES_MAX`. */
 export const LONG_SCANS_MAX = 2
 /**
  * If this many runs in a row have asked for other scans than the run before, the inputs depend on
- * chance or time. Scans then run immediately, however long they are.
+ * chance or time. Scans then run synchronously, however long they are.
  */
 const MISSES_MAX = 3
 /**
- * Each long scan costs a script another run, and voids the later ones if it leads to a change. So
- * after this many scans of a collection that would fit into one value, the others run immediately.
+ * Each long scan costs a script another run, and a change that follows from it invalidates the
+ * later scans. So after this many long scans of a collection that would fit into one value, further
+ * scans of it run synchronously.
  */
 const REPEATS_MAX = 4
 
@@ -35,15 +36,19 @@ type Outcome = { readonly bytes: number } & ({ result: unknown } | { error: unkn
 export interface ScanPorts {
   readonly timers: Timers
   readonly time: { refresh(): number }
-  /** Lets long scans wait. The deadlines of the scans that run bound the wait. */
+  /** Limits concurrent long scans. The deadlines of the running scans bound the wait. */
   readonly scanLimit: ConcurrencyLimit
-  /** See `SHORT_SCAN_ELEMENTS`. */
   readonly shortScanElements: number
 }
 
 /**
- * The scans of an operation (`Collection.scan`), over all its runs. A result is found again by the
- * versions of its collections and its other inputs.
+ * Runs the scans of one operation (`Collection.scan`), such as LREM or HGETALL, without blocking
+ * the event loop:
+ *
+ * 1. `scan` runs synchronously while it is short. If it gets long, it notes the scan and throws.
+ * 2. `runWanted` does the noted scans in the background, page by page.
+ * 3. The operation runs again, and `scan` returns the saved result. A result is looked up by the
+ *    versions of the scan's collections and by its other inputs.
  */
 export class LongScans {
   private outcomes = new Map<string, Outcome>()
@@ -51,7 +56,10 @@ export class LongScans {
   private used = new Map<string, Outcome>()
   private readonly wanted = new Map<string, () => Steps<unknown>>()
   private misses = 0
-  /** The `outline` of each collection that a long scan has begun with. */
+  /**
+   * The `outline` (a cheap part of the version) of each collection that had a long scan. Scans of
+   * other collections cannot have a saved result, so they need not hash their inputs.
+   */
   private readonly outlines = new Set<string>()
   /** The number of long scans of each generation. */
   private readonly repeats = new Map<string, number>()
@@ -106,7 +114,7 @@ export class LongScans {
     throw new CassioError('CASSIO_OVERLOADED', 'the command must wait for a scan')
   }
 
-  /** Begins another run. */
+  /** Call it before the operation runs again. */
   forget(): void {
     this.wanted.clear()
     this.used = new Map()
@@ -154,7 +162,7 @@ export class LongScans {
         return { bytes: 0, error }
       }
       if (step.done === true) return { bytes: Math.min(bytes, VALUE_BYTES_MAX), result: step.value }
-      // A reader of its own keeps nothing of the pages before, and guesses nothing.
+      // Each page gets a new reader, so that earlier pages do not stay in memory.
       const { source } = (step.value.collection as OpenCollection).lineage.reader
       const own = source.isOwnEnough() ? source.own : undefined
       const reader = new ElementReader({ ...source, own })
@@ -169,7 +177,7 @@ export class LongScans {
   }
 }
 
-/** Whether an input is no collection, or would fit into one value, with 4 bytes for each item. */
+/** True unless the input is a collection too large for one value, at 4 extra bytes per item. */
 function isModest(input: ScanInput): boolean {
   return !(input instanceof OpenCollection) || input.bytes + 4 * input.count <= DATA_TYPE_BYTES_MAX
 }

@@ -20,31 +20,28 @@ import {
 import { type ElementReader, rangeBeyond } from './element-reader'
 import { PAGE_BYTES_MAX, type StoredPage } from './known-elements'
 
-/**
- * A header lists at most this many bytes of changes. The rest of a cell is for its other fields.
- */
+/** The most bytes of changes that a header lists. The rest of a value is for its other fields. */
 export const LISTED_BYTES_MAX: number = VALUE_BYTES_MAX - 1024 * 1024
-/** The most elements that are asked of the cells at a time. */
+/** The most elements in one read of cells. */
 const PAGE_ELEMENTS_MAX = 2_048
-/** The elements of a kept page count with this share, because they only take a little time. */
+/** A page from `KeptReads` is cheap, so its elements count only this much for the read limit. */
 const KEPT_SHARE = 1 / 16
 
 /** The collection that is scanned, and all else that the result depends on. */
 export type ScanInputs = readonly [OpenCollection, ...ScanInput[]]
 
-/** The state shared by all versions that one session derives from a stored header. */
+/** What all versions of a collection share that one `ElementSession` derives from one header. */
 export interface Lineage {
   readonly reader: ElementReader
   /** The stamp of the session's changes. */
   readonly stamp: () => StampText
   /**
-   * A hash of the stored header. Its latest stamp would not do: a header that was never decided may
-   * have the same one.
+   * A hash that identifies the stored header. The header's latest stamp would not do: a header that
+   * was never decided may have the same stamp.
    */
   readonly storedDigest: () => string
   /** How many of the listed changes come from the stored header. */
   readonly storedChanges: number
-  /** See `LISTED_BYTES_MAX`. */
   readonly listedBytesMax: number
   /** Counts elements that were read from cells. @throws CassioError if they are too many. */
   readonly onRead: (elements: number, bytes: number) => void
@@ -52,7 +49,10 @@ export interface Lineage {
   readonly scan: <Result>(inputs: ScanInputs, steps: () => Steps<Result>) => Result
 }
 
-/** A collection under one header: the listed changes lie over the cells (rules 1 and 4). */
+/**
+ * A large collection as a command sees it. Reads find the changes that the header lists first, and
+ * the elements' cells otherwise. Writes only add to the list (rules 1 and 4 in `headers.ts`).
+ */
 export class OpenCollection implements Collection {
   readonly type: number
   count: number
@@ -83,7 +83,7 @@ export class OpenCollection implements Collection {
     return this.length > this.firstLength || !isSame
   }
 
-  /** Whether the header lists all elements. */
+  /** Whether no change is known to be written as a cell, so the header lists all elements. */
   get isNew(): boolean {
     return this.header.isNew
   }
@@ -196,7 +196,7 @@ export class OpenCollection implements Collection {
     return found
   }
 
-  /** Yields the elements that cells have. Pages grow, because listed changes may hide them. */
+  /** Yields the elements stored in cells. Pages grow, because listed changes may hide elements. */
   private *stored(range: NameRange, missing: () => number, reader: ElementReader) {
     if (this.isNew) return
     for (let rest = range, more = 0; rest.lower < rest.upper; more = 4 * more + 4) {

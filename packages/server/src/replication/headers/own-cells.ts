@@ -11,7 +11,7 @@ import type { CellStore, RangePage, RangeSink, ReadSink } from '@cassiopeia/stor
 import type { SlicePage, SliceRange } from '../replica/slice'
 import { PAGE_BYTES_MAX } from './known-elements'
 
-/** Reads this node's replica in the current turn of the event loop. It returns copies. */
+/** Reads element cells from this node's store synchronously. It returns copies. */
 export class OwnCells implements ReadSink, RangeSink {
   private cell: Buffer | null | undefined
   private cells: SlicePage | undefined
@@ -56,7 +56,8 @@ export class OwnCells implements ReadSink, RangeSink {
     this.cells = { cells: found, isComplete }
   }
 
-  // The slice that follows reports the error, unless other replicas can answer.
+  // Errors are ignored here: the read from the replicas that follows reports them, unless other
+  // replicas can answer.
   onReadFailed(): void {}
   onRangeFailed(): void {}
 }

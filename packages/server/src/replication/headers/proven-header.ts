@@ -5,21 +5,23 @@ import type { CellStore, ReadSink } from '@cassiopeia/storage'
 export interface HeaderOutside {
   readonly key: Buffer
   readonly header: Header
-  /** That of the key and of the elements. After a RENAME they may differ, and nothing is proven. */
+  /** The partition of the key and of its elements. If these differ, nothing is proven. */
   readonly partition: number
   readonly provenMs: number
 }
 
 /**
- * Whether the replicas outside the home have the elements that fit a header. Cells are written at
- * QUORUM, so only a proof of repair (`proof-rule.ts`) shows that they have arrived.
+ * Whether the replicas outside the home datacenters have the elements that belong to a header.
+ * Elements are written at QUORUM, which waits only for the home. So only repair can show that they
+ * have arrived: it proves that all replicas have every cell up to `provenMs` (`proof-rule.ts`).
  *
- * 1. The proof covers the header's field *written*. So each replica has the cell of every element
- *    that the header does not list, or a later one, which the read notices.
- * 2. A later one may be a tombstone that was purged. But it was written after a later header was
- *    decided, and before a comparison. That one has copied the later header to each replica whose
- *    own was below the proof. So this node must have this very header, with a stamp below the
- *    proof, also after the elements were read.
+ * 1. The header's stamp `written` must not be above `provenMs`. Then each replica has the cell of
+ *    every element that the header does not list, or a newer cell, which the read notices.
+ * 2. The read would miss a newer cell that is a purged tombstone. But such a tombstone was written
+ *    after a newer header was decided, and before a comparison by repair. That comparison has
+ *    copied the newer header to each replica whose own header was below `provenMs`. So this node
+ *    must still have exactly this header, with a stamp up to `provenMs`, after the elements were
+ *    read.
  */
 export function isProven(
   store: Pick<CellStore, 'read'>,

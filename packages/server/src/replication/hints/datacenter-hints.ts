@@ -7,7 +7,6 @@ import { cellBody, type ReplicaCall } from '../replica/replica-channel'
 import { isSettling } from './hint-replay'
 import type { Hints } from './hints'
 
-/** A hint that was sent to a datacenter. */
 interface SentHint {
   readonly cell: Buffer
   readonly partition: number
@@ -17,7 +16,7 @@ interface SentHint {
   readonly pending: Set<number>
   /** The seats that were not live, or may take the hint later. */
   readonly missed: number[]
-  /** A final outcome, once some replica has given one. */
+  /** An outcome that needs no retry, once some replica has given one. */
   settled: ReplicaOutcome | undefined
 }
 
@@ -31,13 +30,13 @@ export interface DatacenterHintsParts {
 }
 
 /**
- * Replays the hints that the replicas of another datacenter share. Each is sent once, to the
- * replicas that the partition has there by now, and waits for all their answers. If none of them
- * has taken it, it is repeated. Otherwise the others get hints of their own, so that one replica
- * that is down does not hold up its datacenter.
+ * Replays the hints that are stored once for a whole remote datacenter. Each hint is sent once, to
+ * the partition's current replicas there, and waits for all their answers. If no replica has taken
+ * the hint, it is retried. Otherwise the replicas that missed it get hints of their own, so that
+ * one replica that is down does not hold up its datacenter.
  */
 export class DatacenterHints {
-  /** By token, the oldest first. The windows of `HintReplay` bound them. */
+  /** By token, the oldest first. `HintReplay` limits how many hints are in flight. */
   private readonly sent = new Map<number, SentHint>()
   private sweptMs = 0
 
@@ -92,7 +91,7 @@ export class DatacenterHints {
     return true
   }
 
-  /** The hints that went through this member are repeated. */
+  /** Reports the hints that were relayed through this member as lost, so they are retried. */
   onPeerLost(seat: number): void {
     for (const [token, { receiver }] of [...this.sent]) {
       if (receiver !== seat) continue
@@ -101,7 +100,7 @@ export class DatacenterHints {
     }
   }
 
-  /** Forgets the hints that `HintReplay` has taken back by now, because answers are missing. */
+  /** Forgets unanswered hints that are so old that `HintReplay` no longer waits for them. */
   private sweep(): void {
     const { nowMs } = this.parts.time
     if (nowMs < this.sweptMs + REMOTE_WRITE_MS) return

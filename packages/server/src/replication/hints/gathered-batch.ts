@@ -34,8 +34,8 @@ export class GatheredBatch {
   }
 
   /**
-   * The batch, encoded for an offset in a file. It is a view of this object's memory. It can be
-   * encoded again for another offset.
+   * Encodes the batch for the file offset `position`. The result is a view of this object's memory.
+   * The batch can be encoded again for another offset.
    */
   encode(seed: number, position: number): Buffer {
     const batch = this.buffer.subarray(0, this.bytes)

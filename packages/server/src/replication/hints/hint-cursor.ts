@@ -22,7 +22,7 @@ export class HintCursor {
   at = 0
   index = 0
   private reader: HintFileReader | undefined
-  /** All hints in files up to this number have been passed. */
+  /** The cursor is past all hints in the files up to this number. */
   private doneNumber = 0
   /** The hint to which the cursor was rewound. Earlier hints of its batch are skipped. */
   private origin: HintPosition | undefined
@@ -52,14 +52,14 @@ export class HintCursor {
     }
   }
 
-  /** Passes the current hint. */
+  /** Moves past the current hint. */
   pass(): void {
     const cellAt = this.at + HINT_HEADER_BYTES
     this.at = cellAt + cellSize(this.batch!.buffer, cellAt)
     this.index += 1
   }
 
-  /** Whether all written hints of the current file have been passed. */
+  /** Whether the cursor is past all hints that are written to the current file. */
   get isAtEnd(): boolean {
     return !this.isOnHint && (this.currentReader()?.isAtEnd ?? true)
   }
@@ -88,10 +88,7 @@ export class HintCursor {
     this.currentReader()?.giveUp(reason)
   }
 
-  /**
-   * A lower bound for the time at which the next hint was stored; undefined if all hints have been
-   * passed.
-   */
+  /** A lower bound for the time at which the next hint was stored; undefined if none is left. */
   oldestMs(): number | undefined {
     if (this.isOnHint) return this.batch!.keptMs
     const reader = this.currentReader()
@@ -100,19 +97,17 @@ export class HintCursor {
     return this.log.fileAfter(reader.file.number)?.createdMs
   }
 
-  /**
-   * The number of the oldest file with hints that have not been passed; Infinity if there is none.
-   */
+  /** The number of the oldest file with hints still ahead; Infinity if there is none. */
   get fileNumber(): number {
     return this.currentReader()?.file.number ?? Number.POSITIVE_INFINITY
   }
 
-  /** Returns to a hint that was passed. */
+  /** Returns to an earlier hint. */
   rewind({ file, position, keptMs }: HintBatch, index: number): void {
     this.goBack({ file, position, index }, keptMs)
   }
 
-  /** Frees the memory and closes the file. The next call opens it again. */
+  /** Frees the memory and closes the file. The cursor reopens the file when it is used again. */
   release(): void {
     const { reader } = this
     if (reader === undefined) return

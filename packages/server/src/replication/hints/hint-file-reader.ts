@@ -56,10 +56,7 @@ export class HintFileReader {
     return this.position >= this.end
   }
 
-  /**
-   * The next intact batch if it is in memory. Otherwise, unless `isAtEnd`, call `fill` and try
-   * again.
-   */
+  /** Returns the next intact batch if it is in memory. If not, and not `isAtEnd`, call `fill`. */
   take(): HintBatch | undefined {
     while (!this.isAtEnd) {
       const found = this.batches.examine(this.position, this.end)
@@ -79,7 +76,7 @@ export class HintFileReader {
     const size = Math.min(Math.max(READ_BYTES, this.wanted), this.end - position)
     if (size <= 0) return
     const handle = await this.opened()
-    // Hints that are being sent still refer to the previous window, so its memory is not reused.
+    // Hints that are being sent still refer to the previous buffer, so that one is not reused.
     const target = Buffer.allocUnsafeSlow(size)
     const got = await handle.read(target, position)
     this.batches.setWindow(position, target.subarray(0, got))

@@ -62,7 +62,7 @@ export interface HintBatchHeader {
   readonly keptMs: number
 }
 
-/** `seed` ties the batches to their file. */
+/** `seed` is the header's CRC. It seeds the batches' checksums, which ties them to the file. */
 export type HintFileHeaderReading =
   | { readonly header: HintFileHeader; readonly seed: number; readonly fault?: undefined }
   | { readonly fault: string }
@@ -196,16 +196,12 @@ export function hintFileName(number: number): string {
   return `${String(number).padStart(NAME_DIGITS, '0')}.hints`
 }
 
-/** @returns the number in the name of a hint file; undefined for any other name. */
 export function hintFileNumberOf(name: string): number | undefined {
   const digits = NAME_PATTERN.exec(name)?.[1]
   return digits === undefined ? undefined : Number(digits)
 }
 
-/**
- * Whether a directory may have this name. Member ids come from other nodes; those of this program
- * are UUIDs.
- */
+/** Whether an id is safe as a directory name: ids come from other nodes. Real ids are UUIDs. */
 export function isMemberId(name: string): boolean {
   return MEMBER_ID_PATTERN.test(name)
 }

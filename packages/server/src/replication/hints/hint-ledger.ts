@@ -7,19 +7,13 @@ import type { HintOwner } from './hints'
 /** While hints are being dropped, that is logged at this interval. */
 const DROP_LOG_INTERVAL_MS = 60_000
 
-/**
- * The state that the hints for all members share: the count of their bytes, and the reports of lost
- * hints.
- */
+/** Counts the bytes of all members' hints against their limits, and reports lost hints. */
 export class HintLedger {
   /** In memory and in files, including headers. */
   bytes = 0
   /** The part of `bytes` that is in memory, and waits to be written. */
   pendingBytes = 0
-  /**
-   * Bytes reserved for the header of each writer's next file, so that a new file can always be
-   * begun.
-   */
+  /** Reserved for the header of each writer's next file, so that one can always be begun. */
   reservedBytes = 0
   private isOpen = false
   /** Hints were lost before the owner could be notified. */
@@ -47,9 +41,9 @@ export class HintLedger {
   }
 
   /**
-   * Counts the header of a file that is being begun, until `releaseHeader`. Waiting hints may need
-   * more files than the one for which bytes are reserved.
-   * @returns false if it does not fit.
+   * Counts the header of a file that is being created, until `releaseHeader`. `reservedBytes`
+   * covers only one file per writer, and the waiting hints may need more.
+   * @returns false if the header does not fit.
    */
   holdHeader(): boolean {
     if (this.bytes + FILE_HEADER_BYTES > this.bytesMax) return false

@@ -12,7 +12,6 @@ export interface HintPorts {
   readonly tuning?: Tuning | undefined
 }
 
-/** A file with hints. */
 export interface HintFile {
   readonly number: number
   readonly path: string
@@ -27,8 +26,8 @@ export interface HintFile {
 }
 
 /**
- * The files with hints for one member, the oldest first. Files of an earlier process are only read,
- * and never appended to. So an incomplete end need not be cut off: the reader skips it.
+ * The hint files for one member, the oldest first. Files of an earlier process are only read, and
+ * never appended to. So a torn write at the end need not be truncated: the reader skips it.
  */
 export class HintLog {
   readonly directory: string
@@ -72,26 +71,22 @@ export class HintLog {
     return this.discovering
   }
 
-  /** The first file with a higher number. */
   fileAfter(number: number): HintFile | undefined {
     return this.files.find((file) => file.number > number)
   }
 
-  /** Adds a new file. */
   add(file: HintFile): void {
     this.files.push(file)
     this.count(file.bytes)
   }
 
-  /** Counts appended bytes. The ledger has counted them before. */
+  /** Counts appended bytes. The ledger has already counted them while they were in memory. */
   onAppended(file: HintFile, bytes: number): void {
     file.bytes += bytes
     this.bytes += bytes
   }
 
-  /**
-   * Removes all files before this number, in the background. Their hints all have a final outcome.
-   */
+  /** Removes all files below this number, in the background. Their hints are no longer needed. */
   removeBelow(number: number): void {
     while (this.files.length > 0 && this.files[0]!.number < number) {
       const { path, bytes } = this.files.shift()!
@@ -99,7 +94,6 @@ export class HintLog {
     }
   }
 
-  /** Tries again to remove files. */
   retryRemovals(): void {
     const again = this.leftovers
     this.leftovers = []

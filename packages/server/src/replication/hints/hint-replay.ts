@@ -8,7 +8,7 @@ import type { HintWriter } from './hint-writer'
 import type { HintOwner } from './hints'
 import { type HintSender, HintState, type HintsInFlight, PendingHint } from './hints-in-flight'
 
-/** The most hints in the window. It begins with the oldest hint that has no final outcome yet. */
+/** The most hints in the window: see `HintReplay`. */
 export const WINDOW_HINTS_MAX = 256
 /** The most bytes of cells in the window, unless a single cell is larger. */
 export const WINDOW_BYTES_MAX = 1024 * 1024
@@ -34,11 +34,12 @@ export interface HintReplayParts {
 }
 
 /**
- * Sends one member the hints that it has missed, in order, one window at a time. Every event calls
- * `pump`, which checks the present state and does whatever is possible.
+ * Sends one member its hints, in order, through a sliding window. The window begins with the oldest
+ * hint that is not settled: a hint is settled when it has got a final answer, or has expired. Every
+ * event calls `pump`, which checks the present state and does whatever is possible.
  */
 export class HintReplay implements HintSender {
-  /** In the order of the files. After `pump` has run, the first hint has no final outcome yet. */
+  /** In the order of the files. After `pump` has run, the first hint is not settled. */
   private readonly window: PendingHint[] = []
   private windowBytes = 0
   /** How many hints in the window wait to be sent. */
@@ -46,7 +47,7 @@ export class HintReplay implements HintSender {
   private inFlight = 0
   private readonly backoff: Backoff
   private pause: Timer | undefined
-  /** `wake` ends the pause early, because the member may be back. */
+  /** Whether `wake` may end the current pause early. */
   private isPauseSoft = false
   private isLoading = false
   private failedLoads = 0
@@ -98,14 +99,14 @@ export class HintReplay implements HintSender {
 
   /** Call this when the member may be back. */
   wake(): void {
-    // An owner that calls `wake` within `sendHint`, and then refuses the hint, would cause an
-    // endless loop.
+    // Otherwise an owner that calls `wake` within `sendHint`, and then refuses the hint, would
+    // cause an endless loop.
     if (this.isPumping) return
     if (this.isPauseSoft) this.endPause()
     this.pump()
   }
 
-  /** Called regularly. Repeats hints without an answer, and drops those that are too old. */
+  /** Called regularly. Resends hints without an answer, and drops those that are too old. */
   tick(): void {
     const lateMs = this.parts.ports.clock.monotonicMs() - ANSWER_TIMEOUT_MS
     if (this.inFlight > 0 && this.recall(lateMs) > 0) this.startPause(false)
@@ -143,7 +144,6 @@ export class HintReplay implements HintSender {
     this.removeSettledFiles()
   }
 
-  /** Removes hints with a final outcome from the front of the window. */
   private shrinkWindow(): void {
     const { window } = this
     while (window[0]?.state === HintState.settled) this.windowBytes -= window.shift()!.bytes
@@ -180,10 +180,7 @@ export class HintReplay implements HintSender {
     }
   }
 
-  /**
-   * Sends hints again that the member has refused or not answered. @returns false if it accepts no
-   * more for now.
-   */
+  /** Resends refused and unanswered hints. @returns false if the member takes no more now. */
   private sendWaiting(oldestMs: number): boolean {
     for (const hint of this.window) {
       if (hint.state !== HintState.waiting) continue
@@ -210,8 +207,7 @@ export class HintReplay implements HintSender {
     const { token } = hint
     const { batch, cellAt, partition } = hint
     if (owner.sendHint(this.memberId, token, batch.buffer, cellAt, partition)) return true
-    // The connection may have been lost during this call. Then all hints in flight have been taken
-    // back already.
+    // If the connection was lost during `sendHint`, the hint has been taken back already.
     if (hint.token === token) {
       this.takeBack(hint)
       if (this.inFlight === 0) this.startPause(true)
@@ -219,7 +215,7 @@ export class HintReplay implements HintSender {
     return false
   }
 
-  /** Takes back hints that were sent up to this time and will get no answer. @returns how many. */
+  /** Stops waiting for hints sent up to `sentMsMax`, so they are resent. @returns how many. */
   private recall(sentMsMax = Number.POSITIVE_INFINITY): number {
     let recalled = 0
     for (const hint of this.window) {
@@ -238,7 +234,7 @@ export class HintReplay implements HintSender {
     this.waiting += 1
   }
 
-  /** Sends nothing for a while. */
+  /** Sends nothing for a while. @param isSoft Whether `wake` may end the pause early. */
   private startPause(isSoft: boolean): void {
     if (!isSoft) this.isPauseSoft = false
     if (this.pause !== undefined || this.isClosed) return
@@ -255,7 +251,7 @@ export class HintReplay implements HintSender {
     this.isPauseSoft = false
   }
 
-  /** The member is away. Frees the memory of its hints, and drops those that are too old. */
+  /** While the member is down: frees the memory of its hints, and drops those that are too old. */
   private rest(oldestMs: number): void {
     const { cursor, ledger } = this.parts
     const [first] = this.window
@@ -281,7 +277,6 @@ export class HintReplay implements HintSender {
     cursor.release()
   }
 
-  /** Removes files whose hints all have a final outcome. */
   private removeSettledFiles(): void {
     const { log, cursor, writer } = this.parts
     const [first] = this.window

@@ -10,11 +10,11 @@ import { HintWriter } from './hint-writer'
 import type { HintOwner, HintSettings, Hints } from './hints'
 import { HintsInFlight } from './hints-in-flight'
 
-/** While there are hints, the service checks this often for hints to send, to repeat or to drop. */
+/** While there are hints, the service checks this often for hints to send, resend or drop. */
 const TICK_MS = 250
 /**
- * Hints for other datacenters may fill this share of `hintBytesMax`. While the link is cut every
- * write leaves one, and members nearby must still get theirs.
+ * Hints for other datacenters may fill this share of `hintBytesMax`. While the link to one is cut,
+ * every write leaves a hint, and members nearby must still get theirs.
  */
 const REMOTE_SHARE = 3 / 4
 
@@ -38,9 +38,9 @@ interface Member {
 /**
  * Opens the hints that earlier processes have left, and begins to replay them.
  *
- * Damaged files and a failing disk do not stop it: it continues with what it can read, tries the
- * rest again from time to time, and reports what is lost. It calls the owner only after the turn in
- * which this promise resolves.
+ * Damaged files and a failing disk do not stop the service: it continues with what it can read,
+ * tries the rest again from time to time, and reports what is lost. It calls `owner` only after the
+ * turn of the event loop in which this promise resolves.
  */
 export async function openHints(
   settings: HintSettings,

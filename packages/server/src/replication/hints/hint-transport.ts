@@ -11,18 +11,21 @@ import type { HintOwner, Hints } from './hints'
 import { DATACENTER_ID_PREFIX, hintIdsOf } from './missed-writes'
 
 /**
- * WRITE requests with slots from here on are hints. Lower slots belong to the coordinator's
- * operations.
+ * A WRITE request is identified by its slot number. Slots from here on are hints. Lower slots
+ * belong to the coordinator's operations.
  */
 const FIRST_SLOT = 2 ** 31
 /** The time that a replica has to write a hint. */
 const HINT_MS = 5_000
 /**
- * No hint goes to another datacenter while this much output waits for its receiver. The writes of
- * clients have a higher limit, so they get a slow link first.
+ * No hint goes to another datacenter while this many bytes are queued on the link. The writes of
+ * clients have a higher limit, so they have priority on a slow link.
  */
 const BACKLOG_BYTES_MAX = 256 * 1024
-/** Hints that must wait for `RemoteRate` take this long a turn. */
+/**
+ * When hints have waited for `RemoteRate`, the rate limit between datacenters, they may send as
+ * many bytes as the rate allows in this time.
+ */
 const TURN_MS = 10
 
 /** Sends hints to the members of the cluster map, and receives their answers. */
@@ -32,9 +35,9 @@ export class HintTransport implements HintOwner {
   hints: Hints | undefined
   onHintDropped: (partition: number) => void = () => {}
   onHintsLost: () => void = () => {}
-  /** Made when the first hint for a datacenter is sent. */
+  /** Replays the hints for whole datacenters. Created on first use. */
   private shared: DatacenterHints | undefined
-  /** Bytes that were taken from the rate, and are not sent yet. */
+  /** Bytes that `RemoteRate` has granted, and that are not sent yet. */
   private creditBytes = 0
   private isAwaitingRate = false
 
@@ -49,9 +52,7 @@ export class HintTransport implements HintOwner {
     return this.store.diskFull
   }
 
-  /**
-   * Returns true for former members and datacenters too. `sendHint` drops their hints immediately.
-   */
+  /** True for former members and datacenters too, so that `sendHint` can drop their hints. */
   isLive(memberId: string): boolean {
     const { view } = this
     if (view === undefined) return false
@@ -85,7 +86,8 @@ export class HintTransport implements HintOwner {
     }
     const member = view.seatOf(memberId)
     if (!view.rowOf(partition).targets.includes(member)) {
-      // The member no longer holds the partition. The present replicas have been compared with it.
+      // The member no longer holds the partition, so the hint is dropped. The present replicas have
+      // been compared with the member.
       this.hints!.onAnswer(token, ReplicaOutcome.invalid)
       return true
     }
@@ -94,7 +96,7 @@ export class HintTransport implements HintOwner {
     return sendCell(view.peers[member]!, WriteMode.hint, slot, 0, row.version, deadlineMs, cell, at)
   }
 
-  /** Handles the WRITE_ACK of the replica with this seat if it answers a hint. @returns whether. */
+  /** Handles a WRITE_ACK from the replica `seat`. @returns false if it does not answer a hint. */
   onWriteAck(seat: number, buffer: Buffer, from: number, to: number): boolean {
     if (to - from < ReplicaAnswer.rest) return false
     const slot = buffer.readUInt32BE(from + ReplicaAnswer.slot)
@@ -126,7 +128,7 @@ export class HintTransport implements HintOwner {
     return { slot: FIRST_SLOT + token, sequence: 0, row, deadlineMs: this.time.nowMs + HINT_MS }
   }
 
-  /** Whether a hint may be sent to this member now. If so, its bytes are booked. */
+  /** Whether a hint may be sent to this member now. If so, charges it to `RemoteRate`. */
   private admits(seat: number, bytes: number): boolean {
     const peer = this.view!.peers[seat]
     if (peer === undefined || this.buggify?.('hints.cannot-send')) return false
@@ -141,7 +143,10 @@ export class HintTransport implements HintOwner {
     return true
   }
 
-  /** Takes a turn among the other senders, which would otherwise never leave the rate unused. */
+  /**
+   * Waits in the queue of `RemoteRate`. Otherwise its other users could take the whole rate, and
+   * hints would starve.
+   */
   private async awaitRate(bytes: number): Promise<void> {
     const turnBytes = Math.max(bytes, (this.rate.bytesPerSecondMax * TURN_MS) / 1_000)
     this.isAwaitingRate = true
@@ -151,7 +156,7 @@ export class HintTransport implements HintOwner {
     this.hints!.wake()
   }
 
-  /** The name of the datacenter that an id stands for, as long as it has members. */
+  /** The datacenter that a hint id stands for; undefined for other ids, or if it has no members. */
   private datacenterOf(id: string): string | undefined {
     if (this.view === undefined || !id.startsWith(DATACENTER_ID_PREFIX)) return undefined
     return [...hintIdsOf(this.view)].find(([, each]) => each === id)?.[0]

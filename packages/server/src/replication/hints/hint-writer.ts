@@ -17,10 +17,10 @@ import type { HintFile, HintLog, HintPorts } from './hint-log'
  * collected until it ends.
  */
 const GATHER_MS = 2
-/** A batch has space for twice as much as the one before, within these limits. */
+/** A new batch has space for twice as much as the previous one, within these limits. */
 const BATCH_BYTES_MIN = 4 * 1024
 const BATCH_BYTES_MAX = 256 * 1024
-/** About how many bytes one call writes. */
+/** About how many bytes one append writes. */
 const APPEND_BYTES = 1024 * 1024
 /** After a file has reached this size, another one is begun. */
 const FILE_BYTES_MAX = 8 * 1024 * 1024
@@ -101,7 +101,7 @@ export class HintWriter {
     else this.gatherTimer ??= this.ports.timers.after(GATHER_MS, () => this.write())
   }
 
-  /** Closes the current file, because all of its hints have a final outcome. */
+  /** Closes the current file without a sync. Call it when none of its hints is needed any more. */
   endTail(): void {
     const { tail } = this
     if (tail === undefined) return
@@ -212,7 +212,7 @@ export class HintWriter {
     this.log.onAppended(file, totalLength(encoded))
   }
 
-  /** Begins a file with these batches. The ledger holds its header until the file counts itself. */
+  /** Begins a file with these batches. The caller has called `HintLedger.holdHeader`. */
   private async begin(batches: readonly GatheredBatch[]): Promise<void> {
     if (this.tail !== undefined) this.roll(this.tail)
     let created: { readonly tail: Tail; readonly bytes: number }
@@ -286,9 +286,9 @@ export class HintWriter {
   }
 
   /**
-   * Makes the written hints durable. After a failure nothing is appended to this file any more,
-   * because the operating system may have lost any of its bytes. No acknowledgement depends on
-   * them.
+   * Makes the written hints durable. After a failed sync nothing more is appended to this file,
+   * because the operating system may have lost any of its bytes. That is tolerable: no acknowledged
+   * write depends on a hint.
    */
   private async sync(tail: Tail): Promise<void> {
     const { bytes } = tail.file

@@ -2,11 +2,10 @@ import { cellSize } from '@cassiopeia/protocol'
 import type { HintBatch } from './hint-file-reader'
 import { HINT_HEADER_BYTES } from './hint-format'
 
-/** The state of a hint in the window. `settled`: it has a final outcome. */
+/** The state of a hint that is being replayed. `settled`: it need not be sent again. */
 export const HintState = Object.freeze({ waiting: 0, sent: 1, settled: 2 })
 export type HintState = (typeof HintState)[keyof typeof HintState]
 
-/** Receives the answer to its hint. */
 export interface HintSender {
   onAnswer(hint: PendingHint, outcome: number): void
 }
@@ -41,8 +40,8 @@ export class PendingHint {
 const TOKENS = 2 ** 31
 
 /**
- * The hints in flight to all members, by the token that the answer returns. A token is used again
- * only after all other tokens, so that a late answer does not reach another hint.
+ * The hints in flight to all members, by the token that their answer will carry. A token is reused
+ * only after all other tokens, so that a late answer is not taken for that of another hint.
  */
 export class HintsInFlight {
   private readonly byToken = new Map<number, PendingHint>()

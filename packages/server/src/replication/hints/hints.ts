@@ -1,16 +1,18 @@
 import type { HintStatus, ReplicaOutcome } from '@cassiopeia/protocol'
 
 /**
- * Hints are writes that a replica has missed. Their coordinator stores them until the replica is
- * back, so that it catches up within seconds. They guarantee nothing: if a hint is lost, repair
- * copies the write later. A hint never counts as an acknowledgement.
+ * Hinted handoff. Hints are writes that a replica has missed. Their coordinator stores them until
+ * the replica is back, so that it catches up within seconds. Hints guarantee nothing: if one is
+ * lost, repair copies the write later. A hint never counts as an acknowledgement.
  *
- * A node opens `hint-service`. That has a `HintLog` and a `HintReplay` for each member, which share
- * the `HintLedger`. `hint-log` manages a member's files. `hint-writer` collects hints in a
- * `GatheredBatch`, and appends them to a file. `hint-cursor` goes through the files in order, with
- * a `HintFileReader` for each, and `hint-replay` sends the hints. `hint-format` defines the bytes.
+ * `hint-service.ts` implements this interface. For each member it has:
+ * - a `HintLog`, which lists the member's files (`hint-format.ts` defines their bytes);
+ * - a `HintWriter`, which collects hints in a `GatheredBatch` and appends them to a file;
+ * - a `HintCursor`, which goes through the files in order, each with a `HintFileReader`;
+ * - a `HintReplay`, which sends the hints through `HintTransport`.
  *
- * Another datacenter may stand in for a member: see `missed-writes` and `datacenter-hints`.
+ * One `HintLedger` limits the bytes of all hints. The replicas of another datacenter can share one
+ * hint, for which the datacenter counts as a member: see `missed-writes.ts`.
  */
 export interface Hints {
   /** Bytes of hints for all members, in memory and in files. */
@@ -32,10 +34,7 @@ export interface Hints {
   /** The connection to the member was lost, so answers to hints in flight will not arrive. */
   onPeerLost(memberId: string): void
 
-  /**
-   * Call this when a member may be back, or can accept more. The service also checks that
-   * regularly.
-   */
+  /** Call it when a member may be back, or can accept more. A timer also checks that. */
   wake(): void
 
   status(): HintStatus
@@ -65,7 +64,7 @@ export interface HintOwner {
    * @returns false if the member cannot accept it now. Call `wake` when it can.
    */
   sendHint(memberId: string, token: number, cell: Buffer, at: number, partition: number): boolean
-  /** The partition's replicas differ now, and only repair will find out. */
+  /** A hint was dropped, so the partition's replicas differ until repair compares them. */
   onHintDropped(partition: number): void
   /** Like `onHintDropped`, for damaged or unreadable files: any partition may be affected. */
   onHintsLost(): void

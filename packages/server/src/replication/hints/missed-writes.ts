@@ -3,20 +3,20 @@ import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 import { remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
 import type { Hints } from './hints'
 
-/** A cell, and what its replicas have made of it. Sets are bits in the order of `Row.targets`. */
+/** Which replicas have confirmed or missed a write. Sets are bit masks over `Row.targets`. */
 export interface MissedWrite {
   readonly view: ClusterView
   readonly row: Row
   readonly partition: number
-  /** The replicas that have missed the cell, and would take it later. */
+  /** The replicas that have missed the write, and would accept it later. */
   readonly missed: number
-  /** The replicas that have confirmed it. */
+  /** The replicas that have confirmed the write. */
   readonly holding: number
 }
 
 /**
- * Keeps a hint for each replica that has missed a cell. If no replica of another datacenter has
- * confirmed it, they share one hint, which crosses the long link once (`DatacenterHints`).
+ * Keeps a hint for each replica that has missed a cell. If a remote datacenter has missed the cell
+ * altogether, its replicas share one hint, which crosses the link once (`DatacenterHints`).
  */
 export function keepHints(
   hints: Pick<Hints, 'keep'>,
@@ -24,7 +24,8 @@ export function keepHints(
   cell: Buffer,
   at: number,
 ): void {
-  // A replica that still copies the partition needs no hint: its copy is compared before it counts.
+  // A replica that is still copying the partition needs no hint: it is compared with the others
+  // before it serves reads.
   const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
   const wants = (seat: number) =>
     seat !== view.ownIndex && seat !== copier && view.memberAt(seat) !== undefined
@@ -47,8 +48,8 @@ export const DATACENTER_ID_PREFIX = 'datacenter-'
 const HINT_IDS = new WeakMap<ClusterView, ReadonlyMap<string, string>>()
 
 /**
- * By name: the id under which the hints for each datacenter with members are kept. It is a hash,
- * because it names a directory, and file systems differ in the names that they tell apart.
+ * Maps each datacenter's name to the id under which its hints are kept. The id contains a hash of
+ * the name, because it names a directory, and file systems differ in which names they tell apart.
  */
 export function hintIdsOf(view: ClusterView): ReadonlyMap<string, string> {
   const known = HINT_IDS.get(view)

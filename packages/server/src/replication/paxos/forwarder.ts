@@ -25,7 +25,7 @@ export interface ForwardedCall {
   readonly homeRequest: HomeRequest<unknown>
   /** Roughly the size of the values in `params`. */
   readonly bytes: number
-  /** Set if an atomic call leaves for the home: see `Home.runFromOutside`. */
+  /** Set if the call goes from another datacenter to the key's home: see `Home.runFromOutside`. */
   readonly carried?: CarriedCells
   readonly isRead?: boolean
 }
@@ -36,11 +36,11 @@ export type Outcome =
   | {
       readonly is: 'not-done' | 'unknown'
       readonly error: CassioError
-      /** Whether this node may run the call now, and may succeed where the other has failed. */
+      /** Whether this node may now run the call itself, with a chance to succeed. */
       readonly mayRunHere: boolean
     }
 
-/** The other node cannot carry out the transaction, and has not done so. */
+/** The other node has changed nothing, so this node may run the call itself. */
 export class NotForwarded extends Error {}
 
 export interface ForwarderParts {
@@ -54,22 +54,25 @@ export interface ForwarderParts {
   readonly ports: Pick<Ports, 'timers' | 'random' | 'tuning'>
 }
 
-/** How late another node's timers may run. */
+/** Allows for the other node's timers firing this much late. */
 const GRACE_MS = 20
 /** With less time left, a leader is not asked again. */
 const ASKED_MS_MIN = 100
-/** Nodes of earlier releases report this as not applied, although the change is done by then. */
+/** Earlier releases report this error as not applied, although the change is done by then. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
 
 /**
- * Lets another node carry out a client's call, so that the rounds of several nodes do not collide,
- * and do not cross datacenters. Three rules hold once the outcome of an attempt is unknown:
+ * Forwards a client's call to another node, so that the Paxos rounds of several nodes do not
+ * collide, and do not cross datacenters. That node is usually the key's leader: its first live
+ * replica in the home (the datacenters that run Paxos). The leader is not elected, and only saves
+ * time: any node may coordinate. Three rules hold once the outcome of an attempt is unknown:
  *
- * 1. Transactions and Redis commands have no name, so they are never run again.
- * 2. Atomic calls and the calls of leases have a name, by which a repeat finds the earlier attempt.
- *    The repeat waits until the other node's time is up: a late first attempt could not tell that
- *    the key's record has forgotten the repeat.
- * 3. If the repeat fails too, the outcome stays unknown.
+ * 1. Transactions and Redis commands have no name (a unique token), so they are never run again.
+ * 2. Atomic calls and the calls of leases have a name, by which a retry finds the earlier attempt
+ *    in the key's record of recent operations. The retry waits until the other node's time is up.
+ *    Otherwise the first attempt could run after the record has forgotten the retry, and apply the
+ *    change twice.
+ * 3. If the retry fails too, the outcome stays unknown.
  */
 export class Forwarder {
   /** The number of atomic calls that wait for their leader. */
@@ -92,7 +95,7 @@ export class Forwarder {
     }
     if (method === 'serial') {
       const leader = this.leaderOf(homeRequest.keys[0]!)
-      // `Home.send` has its own limit.
+      // With `carried`, the call goes through `Home.send`, which has its own limit on bytes.
       const fits = carried !== undefined || bytes === 0 || leader?.hasBudgetFor(bytes) === true
       return leader && fits ? this.askUntilSilent(leader, call) : undefined
     }
@@ -105,7 +108,7 @@ export class Forwarder {
 
   /**
    * Runs a call that has a name: on another node if possible, and otherwise on this node.
-   * @param runHere Gets whether the other node may have carried the call out.
+   * @param runHere Its `isRepeat` is true if the other node may have carried the call out.
    */
   runNamed<Answer>(
     call: ForwardedCall,
@@ -126,8 +129,8 @@ export class Forwarder {
 
   /**
    * Forwards a transaction or Redis commands.
-   * @returns undefined as `forward` does. The promise rejects with `NotForwarded` if nothing was
-   *   changed, and otherwise with an unknown outcome.
+   * @returns undefined if this node should run the call. The promise rejects with `NotForwarded` if
+   * nothing was changed, and otherwise with an error whose outcome is unknown.
    */
   runOnce(call: ForwardedCall): Promise<unknown> | undefined {
     return this.forward(call)?.then((outcome) => {
@@ -137,9 +140,9 @@ export class Forwarder {
   }
 
   /**
-   * Returns the other node that should coordinate operations on a key. Usually all nodes choose the
-   * same one, so that no rounds conflict.
-   * @returns undefined if it is this node.
+   * Returns the key's leader, which should coordinate its atomic operations. Usually all nodes
+   * choose the same one, so that no rounds conflict.
+   * @returns undefined if this node should coordinate them.
    */
   leaderOf(key: Buffer): PeerLink | undefined {
     const { view } = this
@@ -154,8 +157,8 @@ export class Forwarder {
   }
 
   /**
-   * Returns the node that carries out changes of contended keys for all nodes. Undefined if it is
-   * this one. It lies in the home of the lowest key.
+   * Returns the node to which all nodes send their changes of contended keys: the first live node
+   * in the home of the lowest key. Undefined if that is this node.
    */
   meetingNodeFor(scope: HomeScope): PeerLink | undefined {
     const { view } = this
@@ -184,8 +187,8 @@ export class Forwarder {
   }
 
   /**
-   * Asks a leader again as long as it is responsive: rounds of this node would conflict with the
-   * leader's and delay both.
+   * Retries at the leader as long as it is responsive. If this node ran the call instead, its
+   * rounds would conflict with the leader's and delay both.
    */
   private async askUntilSilent(leader: PeerLink, call: ForwardedCall): Promise<Outcome> {
     this.inFlight += 1
@@ -212,7 +215,7 @@ export class Forwarder {
     }
   }
 
-  /** Gives a node half of the remaining time, so that the other half is left for a repeat. */
+  /** Gives a node half of the remaining time, so that the other half is left for a retry. */
   private async askNamed(node: PeerLink, call: ForwardedCall, params: object): Promise<Outcome> {
     const { calls, time, ports } = this.parts
     const { method, carried, bytes } = call
@@ -227,8 +230,8 @@ export class Forwarder {
       const error = thrown as CassioError
       const isLost = isUnanswered(error.code) && !error.isFinal
       if (isLost) await sleep(ports.timers, Math.max(0, endMs + GRACE_MS - time.refresh()))
-      // The code may also concern the name of an atomic call. If the link has rested, only its
-      // handshake has shown the node's clock.
+      // For an atomic call, this code may also mean that the call's name (a stamp) is ahead. So
+      // check the node's clock again: on a link that was idle, only the new handshake has shown it.
       const hasWrongClock =
         error.code === 'CASSIO_STAMP_AHEAD' && (method !== 'serial' || !this.hasRightClock(node))
       const mayRunHere = isLost || hasWrongClock || error.code === 'CASSIO_UNAVAILABLE'
@@ -238,14 +241,14 @@ export class Forwarder {
     }
   }
 
-  /** Gives a node all of the remaining time, because the call cannot be repeated. */
+  /** Gives a node all of the remaining time, because the call cannot be retried. */
   private async askOnce(node: PeerLink, call: ForwardedCall, isLeader: boolean): Promise<Outcome> {
     const { params, homeRequest, bytes } = call
     const method = call.method as ForwardedMethod
     const home = this.parts.home()
     const send = () => this.parts.calls.call(node, method, params, Math.max(1, this.leftMs(call)))
     try {
-      // Even if all known keys are at home, a script may change others that are not.
+      // Even if this node is in the home of all known keys, a script may change other keys.
       const answer = await (home !== undefined && (isLeader || home.isAnyAway(homeRequest))
         ? home.runFromOutside(homeRequest, (carried) =>
             home.send(node, { ...carried, method, params }, bytes, homeRequest.deadlineMs),
@@ -258,8 +261,8 @@ export class Forwarder {
       if (!mayHaveApplied(error) && error.message !== ANSWER_REFUSED) {
         return { is: 'not-done', error, mayRunHere: true }
       }
-      // The other node may still begin the change until the deadline. The next command of the
-      // client's connection would overtake it.
+      // The other node may still begin the change until the deadline. Wait until then, or the next
+      // command of the client's connection could overtake this one.
       if (method === 'resp' && error.code === 'CASSIO_CONNECTION') {
         await sleep(this.parts.ports.timers, Math.max(0, this.leftMs(call)))
       }
@@ -272,8 +275,8 @@ export class Forwarder {
   }
 
   /**
-   * Undefined while this node's clock is wrong. It then forwards no operation, so its coordinator
-   * refuses them all, and knows what to say about their earlier attempts.
+   * Undefined while this node's clock is wrong, so that nothing is forwarded. The local coordinator
+   * then refuses each operation, and knows whether an earlier attempt may have been applied.
    */
   private get view(): ClusterView | undefined {
     return this.parts.stamper.servingRefusal === undefined ? this.parts.view() : undefined

@@ -14,11 +14,11 @@ import type { SerialService } from './serial-service'
 const NOTHING = Buffer.alloc(0)
 
 /**
- * Returns the decided version of a key, as a plain write would have left it: a tombstone if the key
- * has no value. It does not wait for a transaction that has locked the key.
+ * Returns the version of a key that Paxos has decided, as a plain cell: a tombstone if the key has
+ * no value. It does not wait for a transaction that has locked the key.
  *
- * @param proposed A version that some replica has taken in a round. If the result is older, this
- * one can no longer take effect: the result was then decided again, under a later ballot.
+ * @param proposed The stamp of a proposal that some replica has accepted. If the result is older,
+ * that proposal can no longer take effect: the result was decided again, under a later ballot.
  * @throws as `SerialService.run`.
  */
 export async function readDecided(

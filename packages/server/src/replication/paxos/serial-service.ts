@@ -64,9 +64,8 @@ export interface SerialServiceParts {
 /** A member that runs, or may run, a release without atomic operations. */
 type UnsupportedMember = Pick<PeerLink, 'name' | 'isSerial'>
 
-/** Options for an operation. */
 export interface OperationOptions {
-  /** The names of the operation over all its attempts. Undefined if no client will repeat it. */
+  /** The names that identify the operation in all its attempts. Unset if no client retries it. */
   readonly tokens?: readonly StampText[]
   readonly isRepeat?: boolean
   /** See `Task.mayRepeat`. */
@@ -82,11 +81,11 @@ export interface OperationOptions {
   readonly plain?: Buffer
 }
 
-/** The time for finishing an abandoned round. */
+/** The time limit for finishing a Paxos round that its coordinator has abandoned. */
 const FINISH_MS = 5_000
 /** At most this many abandoned rounds are finished at a time. */
 const FINISHED_MAX = 32
-/** `newToken` builds each name here. Its counter stays 0. */
+/** `newToken` builds each name in this buffer. The stamp's counter field stays 0. */
 const TOKEN = Buffer.alloc(STAMP_BYTES)
 const IDLE_SLOTS = 4_096
 
@@ -96,18 +95,26 @@ export interface SoleNodeParts {
   readonly headers: Headers
   readonly stamper: Stamper
   readonly partitionOf: (key: Buffer, hash: number) => number
-  /** The name of the transactions' operations. */
+  /** The name (`Task.tokens`) that the transactions' operations share. */
   readonly token: StampText
   readonly wallMs: number
 }
 
 /**
- * Atomic operations on this node. It coordinates them, and takes part as a replica in those that
- * other nodes coordinate.
+ * Atomic (SERIAL) operations: linearizable changes of one key, such as INCR or a conditional write.
+ * A majority of the key's replicas decides on each by CASPaxos, with the key's cell as the
+ * register. This node coordinates operations, and takes part as a replica in those of other nodes.
  *
- * - `operations/` applies operations to the cell of a key.
- * - `proposer/` runs rounds, and `acceptor/` answers them. `steps/` has the messages between them.
- * - `home/` keeps the rounds of a cluster with several datacenters in the key's home.
+ * - `proposer/` queues the operations of each key and runs Paxos rounds. Read `round.ts` first.
+ * - `operations/` applies a round's operations to the key's cell.
+ * - `acceptor/` is the replica's side of a round.
+ * - `steps/` has the messages between proposer and acceptor, each called a step.
+ * - `forwarder.ts` sends operations to one node per key, so that rounds rarely collide.
+ * - `home/` keeps rounds within the key's home: the datacenters whose replicas run Paxos.
+ * - `compat/` speaks to nodes of earlier releases.
+ *
+ * Each operation has a name, a unique token in the form of a stamp. The key's cell lists the names
+ * of recent operations (`SerialRecord`), so that a retry is not applied twice.
  */
 export class SerialService {
   /** Called when an operation has found a transaction's lock. */
@@ -131,8 +138,8 @@ export class SerialService {
   private finishing = 0
   private awaiting = 0
   /**
-   * When this node last tried to finish the round of a promise. Rounds that cannot be finished must
-   * not keep others waiting.
+   * When this node last tried to finish a promise's round. It waits before it tries again, so that
+   * rounds that cannot be finished do not starve the others.
    */
   private readonly triedMs = new WeakMap<OpenPromise, number>()
   private closed = false
@@ -206,20 +213,19 @@ export class SerialService {
     this.watch()
   }
 
-  /** Uses this cluster map from now on. */
   setView(view: ClusterView): void {
     const before = this.view
     this.view = view
     if (view.hasDatacenters) this.home ??= this.openHome()
     if (before === undefined) return
-    // While this node was copying a partition, its promises did not count. Coordinators ask it
-    // again, so those promises no longer bind.
+    // Drops promises that no longer bind. The promises that this node made while it was copying a
+    // partition did not count for any majority, and coordinators will ask it again.
     const { promises } = this.parts.local
     const isVoid = ({ partition }: OpenPromise) => {
       const { move, version } = before.rowOf(partition)
       const hasCopied = move?.stage === 'copying' && move.joiner === before.ownIndex
       if (version === view.rowOf(partition).version) return false
-      // The comparison has handed promises over to the next home.
+      // If this node has left the key's home, the move has copied its promises to the new home.
       return hasCopied || (before.hasDatacenters && this.hasLeftHome(before, partition))
     }
     for (const promise of promises.all()) if (isVoid(promise)) promises.lift(promise)
@@ -247,7 +253,7 @@ export class SerialService {
 
   /**
    * Returns a decided cell of a key, as it is stored. It finishes an open round if necessary.
-   * @param stamp That of a cell which some replica has. The result's is no lower.
+   * @param stamp The stamp of a cell that some replica has. The result's stamp is no lower.
    * @throws CassioError as `run`.
    */
   async decidedCell(key: Buffer, stamp: Buffer, deadlineMs: number): Promise<Buffer> {
@@ -257,7 +263,7 @@ export class SerialService {
     this.home ??= this.openHome()
     const cell = await this.home.decideAgain(key, deadlineMs)
     if (compareStamps(cell, CELL_STAMP_AT, stamp, 0) >= 0) return cell
-    // The first round had a ballot that was promised ahead of time.
+    // The first round used a ballot that was promised in advance, and so was below `stamp`.
     return this.home.decideAgain(key, deadlineMs)
   }
 
@@ -268,7 +274,7 @@ export class SerialService {
 
   /**
    * Whether a member has announced an earlier release, which has no atomic operations. Only then
-   * may a weaker operation replace them: a member that was never reached is no reason for that.
+   * may a weaker operation replace an atomic one. A member that was never reached does not count.
    */
   get hasEarlierMember(): boolean {
     const { view } = this
@@ -277,8 +283,8 @@ export class SerialService {
   }
 
   /**
-   * Whether all members have had atomic operations at some time. None can run an earlier release
-   * since.
+   * Whether all members have supported atomic operations at some time. After that, no member can
+   * run an earlier release.
    */
   get areAllUpgraded(): boolean {
     const { view } = this
@@ -288,7 +294,7 @@ export class SerialService {
 
   /**
    * Called when another member reports that all members have atomic operations. A node that has
-   * joined cannot find that out itself while one of them is away.
+   * just joined cannot find that out itself while some member is down.
    */
   onAllUpgraded(): void {
     this.parts.log.keepUpgraded()
@@ -346,10 +352,12 @@ export class SerialService {
   }
 
   /**
-   * Like `run`, for an operation that may find nothing to change. If that is likely, this first
-   * reads the key. One request to each replica is then enough, and nothing is written. A round
-   * would write the key again, above a write at ONE that the majority has not seen yet. Not for
-   * repeats: their own first attempt may be why they find nothing to change.
+   * Like `run`, for an operation that may find nothing to change, such as a failing condition. If
+   * that is likely, this first tries the operation on a majority read. If it changes nothing there,
+   * one request to each replica was enough, and nothing is written. A round would instead write the
+   * key again, over any write at ONE that the majority has not seen yet.
+   *
+   * Not for retries: their own first attempt may be why they find nothing to change.
    */
   async runUnlessIdle(
     key: Buffer,
@@ -373,8 +381,8 @@ export class SerialService {
   }
 
   /**
-   * Runs an operation on a state that a majority had. Nothing is written, so only the elements can
-   * show that a large collection has changed since.
+   * Tries an operation on the state that a majority has returned, and writes nothing. If the key is
+   * a large collection, this also checks that its elements have not changed since.
    * @returns undefined if the operation needs a round. @throws the errors of the operation.
    */
   private async tryOn(seen: KeyState, operation: Task['run'], deadlineMs: number) {
@@ -393,7 +401,8 @@ export class SerialService {
   /**
    * Guesses whether an operation will change nothing, by trying it on this node's own replica. True
    * if the key cannot be read immediately. False if the key is busy, because it is written again
-   * anyway. Also false on a sole replica, where a round writes nothing unless the key changes.
+   * anyway. Also false on a key's only replica, where a round writes nothing unless the key
+   * changes.
    */
   private mayBeIdle(key: Buffer, operation: Task['run']): boolean {
     const isSole = this.soleReplica(this.partitionOf(key)) !== undefined
@@ -408,13 +417,13 @@ export class SerialService {
   }
 
   /**
-   * Waits until the replicas that a level requires have all changes that are decided by now.
+   * Waits until as many replicas as `level` requires have all changes that are decided by now.
    * @returns false if they do not have them in time.
    */
   async reach(key: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<boolean> {
     if (!this.exceedsMajority(this.partitionOf(key), level)) return true
-    // An operation's own stamp may be that of a refused round, and a newer cell may then lack the
-    // operation. The stamp of an empty operation is that of a decided cell.
+    // Run an empty operation to learn the stamp of a decided cell. The caller's own stamp would not
+    // do: it may be that of a refused round, and a newer cell may then lack the operation.
     const operation = (_: KeyState, stamp: StampText) => ({ result: momentOf(stamp) })
     const moment = await this.run(key, operation, deadlineMs, { mayRepeat: true }).catch(() => {})
     if (typeof moment !== 'string') return false
@@ -450,7 +459,7 @@ export class SerialService {
 
   private exceedsMajority(partition: number, level: ConsistencyCode): boolean {
     const row = this.view!.rowOf(partition)
-    // `Home` stores results at the LOCAL levels.
+    // At the LOCAL levels, `Home` itself stores the result in the client's datacenter.
     if (level === ConsistencyLevel.LOCAL_QUORUM || level === ConsistencyLevel.LOCAL_ONE)
       return false
     const majority = quorumOf(row, ConsistencyLevel.QUORUM).present
@@ -463,12 +472,13 @@ export class SerialService {
   }
 
   /**
-   * Like `read`, but if the states of a majority pass a test, it returns one of them, although they
-   * differ. So it does not compete with changes that keep the test true.
+   * Like `read`, but if the states on a majority all pass the test `holds`, returns one of them
+   * even if they differ. So it needs no round that would compete with changes that keep the test
+   * true.
    *
    * The caller may rely only on the test's result, and only if a test that has become false stays
-   * false. A decided state that fails it is then on a majority, or was replaced by later ones that
-   * fail too, so no majority passes. Not for keys that transactions lock.
+   * false. A decided state that fails the test is then on a majority, or was replaced by later
+   * states that fail too, so no majority passes. Not for keys that transactions lock.
    */
   async readWhile(
     key: Buffer,
@@ -494,8 +504,8 @@ export class SerialService {
   }
 
   /**
-   * The number of operations in progress, here or on nodes that they were passed on to, and of
-   * cells that other datacenters have yet to get, or that headers list.
+   * Counts the work in progress: operations here or forwarded to other nodes, cells on their way to
+   * other datacenters, and large collections whose elements are being written.
    */
   get inFlight(): number {
     const elsewhere = this.forwarder.inFlight + this.headers.inFlight + (this.home?.inFlight ?? 0)
@@ -529,7 +539,7 @@ export class SerialService {
   }
 
   /**
-   * Returns a key's state in this node's replica, if it can be read immediately. A majority may
+   * Returns a key's state in this node's replica, if it can be read synchronously. A majority may
    * have something newer.
    */
   readAtHand(key: Buffer, wallMs: number): KeyState | undefined {
@@ -543,8 +553,8 @@ export class SerialService {
   }
 
   /**
-   * Begins transactions that will be done in this turn of the event loop.
-   * @returns undefined if another node holds any keys.
+   * Begins transactions that complete within this turn of the event loop, without Paxos.
+   * @returns undefined unless this node is the only replica of all keys.
    * @throws CassioError if this node must not serve.
    */
   beginAlone(): SoleNodeParts | undefined {
@@ -584,13 +594,13 @@ export class SerialService {
     return this.contended.hasAny(nowMs) && this.contended.has(keyHash(key, 0, key.length), nowMs)
   }
 
-  /** Whether a key's keyspace is gone for good. A keyspace of a later map is not. */
+  /** Whether a key's keyspace is gone for good, and not just unknown to this node's map yet. */
   isPurged(key: Buffer): boolean {
     const id = keyspaceIdOfKey(key)
     return !this.hasKeyspace(id) && id >>> 8 <= (this.view?.map.keyspacesCreated ?? 0)
   }
 
-  /** The keyspaces of this node's map. Any change of one makes a new list. */
+  /** The keyspaces of this node's map. The array is replaced whenever a keyspace changes. */
   get keyspaces(): ClusterView['map']['keyspaces'] {
     return this.view?.map.keyspaces
   }
@@ -641,10 +651,10 @@ export class SerialService {
   }
 
   /**
-   * Returns a member that has no atomic operations, or may have none: it could not read their
-   * cells. A member's last announcement counts, even while it is away. A member that this node has
-   * not reached since it started was upgraded if all members once were. This node has found that
-   * out itself, or another member has reported it.
+   * Returns a member that lacks atomic operations, or may lack them. Such a member could not read
+   * their cells. A member's last announcement counts, even while it is down. A member that this
+   * node has not reached since it started counts as upgraded only if `areAllUpgraded` was ever
+   * recorded.
    */
   private findUnsupported(view: ClusterView): UnsupportedMember | undefined {
     if (view.hasBaseline) return undefined
@@ -662,8 +672,8 @@ export class SerialService {
   }
 
   /**
-   * Makes later ballots exceed the moment in the operation's name. By that moment, a round
-   * recognises operations that may have been forgotten.
+   * Makes this node's later ballots exceed the time in the operation's name. A round compares that
+   * time with the key's record, to tell whether the record may have forgotten the operation.
    * @throws CassioError CASSIO_STAMP_AHEAD.
    */
   private observe(token: StampText, isRepeat: boolean): void {
@@ -677,7 +687,7 @@ export class SerialService {
     stamper.observe(stamp, 0)
   }
 
-  /** Returns the name of an operation that begins now. */
+  /** Returns a name for an operation that begins now: the current time, then random bytes. */
   newToken(): StampText {
     const token = TOKEN
     token.writeUIntBE(Math.floor(this.parts.stamper.hybridMs), 0, 6)
@@ -708,7 +718,8 @@ export class SerialService {
     for (const promise of local.promises.all()) {
       if (this.finishing >= FINISHED_MAX) return
       if (this.isPurged(promise.key)) {
-        // It was made after its block had passed to another keyspace. No cell can ever lift it.
+        // The key's partitions have passed to another keyspace, so no cell can ever end this
+        // promise.
         local.promises.lift(promise)
         continue
       }
@@ -717,7 +728,7 @@ export class SerialService {
       this.triedMs.set(promise, nowMs)
       this.finishing += 1
       const untilMs = time.nowMs + FINISH_MS
-      // A promise of the next ballot would be abandoned too, and need another such round.
+      // No promise of a next ballot: it would be abandoned too, and need another such round.
       const options = { mayRepeat: true, comesBack: false }
       const look = this.run(promise.key, () => ({ result: null }), untilMs, options)
       const end = () => {
@@ -729,7 +740,7 @@ export class SerialService {
     }
   }
 
-  /** Each replica of a key waits for a different time, so that their rounds do not conflict. */
+  /** How long to wait before finishing a round. It differs by replica, so they do not collide. */
   private patienceMs(view: ClusterView, { partition }: OpenPromise): number {
     const { holders, scheme } = view.rowOf(partition)
     const inHome = holders.filter((seat) => isHomeIn(scheme, view.datacenterOf(seat)))
@@ -738,7 +749,7 @@ export class SerialService {
   }
 }
 
-/** Returns the first name whose moment is later than a cell's stamp. */
+/** Returns the lowest operation name whose time is later than the cell's stamp. */
 function nameAfter(cell: Buffer): StampText {
   const name = Buffer.alloc(STAMP_BYTES)
   name.writeBigUInt64BE(cell.readBigUInt64BE(CELL_STAMP_AT) + 1n)

@@ -39,8 +39,8 @@ import type { Blocker, PartitionOutcome, Relays, SessionWatch } from './session-
 const SESSION_MS_MAX = 8_000
 const SESSION_MS_MIN = 2_000
 /**
- * The full comparisons of one session read about this much, unless a single partition is larger. So
- * proofs and progress do not wait for hours in a large store.
+ * The full comparisons of one session read about this much, unless a single partition is larger.
+ * Otherwise one session could take hours in a large store, and record no progress meanwhile.
  */
 const FULL_SESSION_BYTES = 256 * 1024 * 1024
 /** Blocked partitions are tried again after this time, or after the interval if that is shorter. */
@@ -56,7 +56,7 @@ const IDLE_MS_MAX = 1_000
 const BUSY_CELLS = 125
 const BUSY_LATE_MS = 2
 const POLL_INTERVAL_MS = 50
-/** An idle node is checked less often. Its timers are longer, and therefore less exact. */
+/** An idle node is checked less often. Longer timers are less exact, so they may be later. */
 const IDLE_POLL_INTERVAL_MS = 200
 const IDLE_LATE_MS = 4
 const REST_MS = 2_000
@@ -70,8 +70,8 @@ const BUSY_DIRTY_MS_MAX = 10_000
 /** The longest rest between two sessions. */
 const REST_MS_MAX = 60_000
 /**
- * While stamps are ahead of the clocks, replicas judge expiry by their clocks. This allows for the
- * difference between those clocks, and for the duration of a session.
+ * Stamps may be ahead of the wall clocks, and replicas then judge expiry by their clocks. This
+ * slack allows for the difference between those clocks, and for the duration of a session.
  */
 const EXPIRY_SLACK_MS = 60_000
 /**
@@ -125,14 +125,19 @@ interface Tried {
 const NO_BLOCKERS: readonly Blocker[] = Object.freeze([])
 
 /**
- * Keeps replicas equal. A node leads the partitions of which it is the first live replica in the
- * order of the placement's slots. It compares each of them once in an interval, beginning with
- * those that have waited longest. A partition is compared sooner if data is known to be missing, or
- * if a replica has come back.
+ * Schedules anti-entropy repair, which keeps replicas equal. Each partition's comparison is led by
+ * its first live replica, in the order of the placement's slots. A node compares each partition
+ * that it leads once per interval, beginning with those that have waited longest. A partition is
+ * compared sooner if it is dirty (known to lack data on some replica), or if a replica has come
+ * back.
  *
- * Sessions take only a share of the time (`repairShare`), and wait while the node is busy. This
- * class schedules them: `repair-session.ts` compares, by the hash trees of `storage/src/digest`.
- * Most comparisons read only what is not proven; `full-comparisons.ts` says which read everything.
+ * A session compares a batch of partitions (`repair-session.ts`, by the hash trees of
+ * `storage/src/digest`). Sessions take only a share of the time (`repairShare`), and wait while the
+ * node is busy.
+ *
+ * If all replicas take part, a comparison *proves* that they have the same cells up to a stamp, its
+ * cutoff. Most comparisons are partial: they read only the cells above the last proof.
+ * `full-comparisons.ts` says which comparisons read everything.
  */
 export class AntiEntropy {
   private leadership: Leadership | undefined
@@ -140,9 +145,9 @@ export class AntiEntropy {
   private readonly dirty = new DirtyPartitions()
   private readonly keyspaces: KeyspaceLeads
   private manual = new ManualRepair([])
-  /** The partitions of keyspaces other than 0 that `manual` has begun with. */
+  /** The partitions of the user's repair (`manual`) that belong to keyspaces other than 0. */
   private manualBeyond: readonly number[] = []
-  /** None of these partitions is due before `untilMs`, unless more are marked. */
+  /** Cache of `dueOf`: nothing in `led` is due before `untilMs`, unless more get dirty. */
   private rest: { led: readonly LedPartition[]; timesDirtied: number; untilMs: number } | undefined
   private active = false
   private batchSize: number
@@ -171,7 +176,7 @@ export class AntiEntropy {
     this.setBack = new ClockSetBack(parts.state.verifiedMs.reduce((a, b) => Math.max(a, b), 0))
   }
 
-  /** Uses this cluster map from now on. The first call starts the work. */
+  /** The first call starts the repair loop. */
   setView(view: ClusterView): void {
     this.leadership = new Leadership(view)
     this.looping ??= this.loop()
@@ -226,9 +231,9 @@ export class AntiEntropy {
   }
 
   /**
-   * How long ago the partition that has waited longest was verified; -1: never. 0 if this node
-   * leads none. Every heartbeat calls this for thousands of partitions, so the loop creates no
-   * objects, not even before V8 has compiled it.
+   * Returns how long ago the partition that has waited longest was verified: -1 if never, and 0 if
+   * this node leads none. Every heartbeat calls this for thousands of partitions, so the loop
+   * allocates nothing, not even before V8 has compiled it.
    */
   oldestMs(): number {
     if (this.led().length === 0) return 0
@@ -238,17 +243,14 @@ export class AntiEntropy {
     let oldestMs = Math.min(nowMs, this.keyspaces.oldestMs)
     for (let i = 0; i < led.length; i += 1) {
       const atMs = verifiedMs[led[i]!.partition]!
-      // See `verifiedMsOf`.
+      // A time in the future counts as never: see `verifiedMsOf`.
       if (atMs === 0 || atMs > nowMs) return -1
       if (atMs < oldestMs) oldestMs = atMs
     }
     return Math.round(nowMs - oldestMs)
   }
 
-  /**
-   * Returns when a partition was verified, and what blocks it; undefined if this node does not lead
-   * it.
-   */
+  /** Returns when a partition was verified, and what blocks it. Undefined on a non-leader. */
   verifiedState(partition: number): VerifiedState | undefined {
     if (!this.leadership?.among([partition]).length) return undefined
     const isNever = this.parts.state.verifiedMs[partition] === 0
@@ -357,8 +359,8 @@ export class AntiEntropy {
   }
 
   /**
-   * The partitions of the next session. Either all of them have every replica live, or each lacks
-   * one.
+   * Chooses the partitions of the next session. Either all of them have all their replicas live, or
+   * each of them has a replica that is down.
    */
   private next(): LedPartition[] {
     const { options, own, buggify } = this.parts
@@ -407,10 +409,7 @@ export class AntiEntropy {
     return isFullTurn(share, provenMs, cutoffMs, options.repairFullIntervalMs)
   }
 
-  /**
-   * The partitions that are due. There are thousands, so the result is cached until something
-   * changes.
-   */
+  /** The partitions that are due. There are thousands to check, so an empty result is cached. */
   private dueOf(led: readonly LedPartition[]): readonly LedPartition[] {
     const { timesDirtied } = this.parts.state
     const nowMs = this.parts.clock.monotonicMs()
@@ -476,7 +475,8 @@ export class AntiEntropy {
       manual?.isFull === true ||
       (complete && this.isFullTurn(partition, provenMs, limits.cutoffMs)) ||
       parts.buggify?.('repair.full') === true
-    // The level may rise during the session, which ends as it began. Replicas serve both kinds.
+    // The feature level may rise during the session. The session then keeps its protocol, because
+    // replicas serve both.
     const relays = parts.relays(view)
     const isPaged =
       relays !== undefined ||
@@ -523,7 +523,7 @@ export class AntiEntropy {
         if (this.manual.running) this.manual.examined += keys
       },
       mayContinue: async () => {
-        // A rest after the session would come too late for a large partition.
+        // A long session also rests between pages, or a large partition would exceed `repairShare`.
         const nowMs = clock.monotonicMs()
         if (nowMs - startedMs > SESSION_MS_MAX) await this.restAfter(nowMs - resumedMs)
         resumedMs = clock.monotonicMs()
@@ -533,7 +533,7 @@ export class AntiEntropy {
     }
   }
 
-  /** See `DigestRequest`. */
+  /** Returns the cutoff for a session, and the time for judging expiry: see `DigestRequest`. */
   limits(): { cutoffMs: number; judgedMs: number | undefined } {
     const { clock, hybridMs, options } = this.parts
     const cutoffMs = Math.max(0, Math.floor(hybridMs() - options.repairLagMs))
@@ -543,8 +543,9 @@ export class AntiEntropy {
   }
 
   /**
+   * Records the outcome of a partition's comparison.
    * @param manual The user's repair for which the outcome counts. A session that began before that
-   *   repair does not count: its cutoff is too old, and it may not be full.
+   * repair does not count: its cutoff is too old, and it may not be full.
    */
   private note(
     { partition, absent }: LedPartition,
@@ -564,7 +565,8 @@ export class AntiEntropy {
       'a verified partition has no blocker',
     )
     this.rest = undefined
-    // A user may have asked for a partition that `KeyspaceLeads` does not know, and must clean up.
+    // Let `KeyspaceLeads` track the partition, so that it removes the entry in `tried` later. It
+    // may not know a partition that a user has asked for.
     if (partition >= state.cutoffs.blockSize) state.unproven.add(partition)
     this.tried.set(partition, {
       atMs: nowMs,

@@ -21,13 +21,16 @@ export interface BulkWritesParts {
 }
 
 /**
- * Writes many cells of another replica, which lie back to back in one buffer. All share one sink.
- * The store does not search its tables for newer versions: the newest version wins anyway, and the
- * caller need not know which cells were needed.
+ * Writes many cells from another replica, which lie back to back in one buffer. The store does not
+ * search its tables for newer versions: the newest version wins anyway, and the caller need not
+ * know which cells were needed.
  */
 export class BulkWrites implements WriteSink {
   readonly ignoresNewer = true
-  /** Cells with stamps up to the proven limit. The caller must check them one by one. */
+  /**
+   * Cells that were not written, because repair has proven the replicas equal up to their stamps.
+   * The caller must check them one by one.
+   */
   readonly proven: Buffer[] = []
   private pending = 0
   private error: CassioError | undefined
@@ -65,7 +68,6 @@ export class BulkWrites implements WriteSink {
     this.settle()
   }
 
-  /** @returns the reason why the cell is refused; undefined if it is not. */
   private take(partition: number, cells: Buffer, at: number): CassioError | undefined {
     const { local, stamper, partitionBits } = this.parts
     const keyAt = at + CELL_HEADER_BYTES

@@ -24,7 +24,12 @@ export class CopyFailure extends Error {
   }
 }
 
-/** Copies cells between the replicas of a session. Its methods throw `CopyFailure`. */
+/**
+ * Copies cells between the replicas of a repair session. Its methods throw `CopyFailure`.
+ *
+ * A cell is proven if its stamp is at most `Work.provenMs`: an earlier comparison has shown that
+ * all replicas had it. A cell is dead if it is a tombstone or has expired.
+ */
 export class CellCopier {
   constructor(private readonly context: RepairContext) {}
 
@@ -61,8 +66,9 @@ export class CellCopier {
   }
 
   /**
-   * Makes the replicas equal in keys that differ although they are proven. All replicas are asked,
-   * because the entries leave out dead cells that are proven, and such a cell may be the newest.
+   * Makes the replicas equal in keys that differ although their cells are proven. All replicas are
+   * asked for these keys, because digests leave out proven dead cells, and such a cell may be the
+   * newest.
    *
    * @returns whether any replica has stored a cell.
    */
@@ -106,7 +112,7 @@ export class CellCopier {
     return isPurged ? expiredTombstone(newest, 0) : newest
   }
 
-  /** A dead cell that is proven is needed only where it deletes a live one. */
+  /** Whether a replica needs `newest`. A dead cell is needed only where it deletes a live one. */
   private lacks(version: Buffer | undefined, newest: Buffer): boolean {
     const { cutoffMs, judgedMs = cutoffMs } = this.context.limits
     if (version !== undefined && reconcile(version, 0, newest, 0) >= 0) return false
@@ -142,10 +148,10 @@ export class CellCopier {
   }
 
   /**
-   * Whether a proven value that a replica lacks has expired there. All replicas had it once, and
-   * replicas forget only dead cells. So it expired by a clock that was ahead and has been corrected
-   * since. Reads have reported it as gone, so it is deleted everywhere. Otherwise the result of a
-   * read would depend on the replica until the value expires.
+   * Whether a proven value has expired on a replica that lacks it. All replicas had the value once,
+   * and replicas purge only dead cells. So it expired by a clock that was ahead and has been
+   * corrected since. Reads have reported the value as gone, so it is deleted everywhere. Otherwise
+   * the result of a read would depend on the replica until the value expires.
    */
   private hasEnded(cell: Buffer): boolean {
     const { cutoffMs, judgedMs } = this.context.limits

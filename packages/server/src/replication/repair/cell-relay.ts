@@ -33,7 +33,7 @@ import type { RepairPeer } from './repair-calls'
 import { isHeir, maySalvage } from './salvage'
 import type { Relays } from './session-plan'
 
-/** Cells are not queued for the link any longer than this. The caller asks again later. */
+/** The longest wait for `RemoteRate`. Beyond it the call fails, and is retried later. */
 const TURN_MS_MAX = 10_000
 
 export interface CellRelayParts {
@@ -45,25 +45,25 @@ export interface CellRelayParts {
   readonly rate: RemoteRate
   readonly clock: Clock
   readonly view: () => ClusterView
-  /** Returns a function that gives up soon after this call. */
+  /** Returns a `Decide` function whose time limit starts now. */
   readonly decider: () => Decide
   readonly onRemoteCopy: (cells: readonly Buffer[]) => void
 }
 
 /**
- * Copies cells in a cluster with datacenters, so that each crosses the link once:
+ * Copies repair's cells in a cluster with datacenters, so that each cell crosses a link only once:
  *
  * 1. The leader of a comparison sends only keys, to a replica that has their newest cells (`send`).
- * 2. That replica gives the cells to the targets in the home, and then their decided versions
- *    (`decided-cells.ts`) to the others.
- * 3. Of the targets in another datacenter only one gets a message. It passes the cells on to its
- *    neighbours, and answers when all have them (`relay`).
+ * 2. That replica gives the cells to the targets in the home (the datacenters that run Paxos).
+ *    Other targets get only versions that Paxos has decided (`decided-cells.ts`).
+ * 3. Of the targets in another datacenter only one gets a message. It passes the cells on to the
+ *    others there, and answers when all have them (`relay`).
  *
- * A joining node without a neighbour fetches pages over the link (`copy`). All of this keeps the
- * sender's `RemoteRate`.
+ * A joining node with no replica in its own datacenter fetches pages over the link (`copy`). All of
+ * this stays within the sender's `RemoteRate`.
  *
- * Rejected: fetching and applying by the leader, as within one datacenter. A cell would cross once
- * to reach the leader, and once more for each target.
+ * Rejected: the leader fetches and applies the cells, as within one datacenter. A cell would cross
+ * once to reach the leader, and once more for each target.
  */
 export class CellRelay implements RelayPeer {
   private readonly own: RelayPeer
@@ -76,7 +76,7 @@ export class CellRelay implements RelayPeer {
     this.fetched = new LinkBatches(parts.rate.bytesPerSecondMax)
   }
 
-  /** The way of cells in the comparisons that this node leads. */
+  /** Returns the `Relays` through which the comparisons that this node leads copy their cells. */
   relaysIn(view: ClusterView): Relays {
     return {
       siteOf: ({ seat = view.ownIndex }) => view.datacenterOf(seat),
@@ -90,8 +90,8 @@ export class CellRelay implements RelayPeer {
   }
 
   /**
-   * Fetches a page of partitions that this node joins from another datacenter. The caller checks
-   * its cells.
+   * Fetches a page of cells from another datacenter, for partitions that this node joins. The
+   * caller validates the cells.
    */
   async fetchPage(
     view: ClusterView,
@@ -111,7 +111,7 @@ export class CellRelay implements RelayPeer {
     }
   }
 
-  /** Resolves to a page of digests once it may cross the link. */
+  /** Delays a page of digests until `RemoteRate` lets it cross the link. */
   async paced(page: RepairPaged): Promise<RepairPaged> {
     await this.takeTurn(totalLength(page.parts.flatMap(({ leaves, entries }) => [leaves, entries])))
     return page
@@ -138,7 +138,8 @@ export class CellRelay implements RelayPeer {
     const inside = to.filter((seat) => isInHome(row, seat))
     await deliver(inside, cells)
     const provenMs = local.cutoffs.provenOf(partition)
-    // A key may be locked nearly all the time, and must not keep its row in the joint stage.
+    // During a move, locked cells are sent too: a key that is locked nearly all the time must not
+    // keep the move from finishing.
     const passesLocks = row.move?.stage === 'joining'
     const isSalvage =
       maySalvage(view, partition) && (await store.damagedPartitions()).includes(partition)
@@ -149,7 +150,7 @@ export class CellRelay implements RelayPeer {
     const decided = checked.filter((cell): cell is Buffer => cell !== undefined)
     await deliver(outside, decided)
     if (!isInHome(row, view.ownIndex)) {
-      // This datacenter has left the home with cells of open rounds. It must not keep them.
+      // This datacenter has left the home, and may hold undecided cells. Replace those here too.
       const near = row.holders.filter((seat) => !view.isRemote(seat) && view.isLive(seat))
       const replaced = decided.filter((cell) => !cells.includes(cell))
       await deliver(near, replaced)
@@ -193,7 +194,7 @@ export class CellRelay implements RelayPeer {
     const checked = await decidedCells(cells, (i) => floorsMs[i]!, decider())
     await this.takeTurn(packed.length)
     const isSame = checked.every((cell, i) => cell === cells[i])
-    // Cells that are left out are not proven, so the next comparison finds them.
+    // Cells that must wait for a decision are left out. The next comparison finds them.
     const page = isSame ? { cells: packed, ends } : repack(checked, parts)
     return { ...page, ...(until && { until }) }
   }
@@ -248,12 +249,12 @@ export class CellRelay implements RelayPeer {
         if (applied > 0) taken.push(cell)
       } catch (error) {
         if ((error as CassioError).code !== 'CASSIO_OVERLOADED') throw error
-        // A busy key always has a promise, which refuses even the cell that the replica holds.
+        // A busy key always has a Paxos promise, which refuses even a cell that the replica holds.
         const [held] = (await own.fetch({ epoch, partition, keys: [cellKey(cell, 0)] })).cells
         if (held !== undefined && reconcile(held, 0, cell, 0) >= 0) return
         const isHidden = held !== undefined && isSerial(cell, 0) && hides(cell, 0, held, 0)
         if (isHidden && isHomeLost(view(), view().rowOf(partition))) {
-          // The next comparison spreads it.
+          // The home is lost, so restamp the plain write here. The next comparison spreads it.
           await own.apply({ epoch, partition, cells: [raisedAbove(held, cell)] })
         }
         throw error
@@ -302,16 +303,16 @@ function repack(
 
 const BYTES_MIN = 4 * 1024
 const BYTES_FIRST = 32 * 1024
-/** Messages grow while they are answered sooner than this, and shrink above the second time. */
+/** Messages grow while they are answered within `QUICK_MS`, and shrink above `SLOW_MS`. */
 const QUICK_MS = 500
 const SLOW_MS = 1_000
 /** A message takes at most this share of a second's rate, so that others get their turns. */
 const RATE_SHARE = 1 / 8
 
 /**
- * The size of messages with cells between datacenters. Heartbeats and clients' writes wait behind
- * them, so they must be small on a slow link. On a fast one they must be large, because each costs
- * a round trip. Pure.
+ * Adapts the size of messages with cells between datacenters. Heartbeats and clients' writes wait
+ * behind these messages, so they must be small on a slow link. On a fast link they must be large,
+ * because each costs a round trip. Pure.
  */
 export class LinkBatches {
   bytes: number

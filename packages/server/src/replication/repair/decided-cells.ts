@@ -13,20 +13,22 @@ import { isLost } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
 /**
- * The rule by which comparisons and copies keep undecided cells in the home.
+ * Keeps repair and moves from copying undecided Paxos cells out of the home (the datacenters that
+ * run Paxos).
  *
- * A replica of the home may hold the cell of a round that no majority has accepted. If a majority
- * of another datacenter had that cell, local reads would return it: a lock that was never held. So
- * a cell of a round is replaced by a decided one before it goes to a replica outside the home. That
- * is the same cell if a majority of the home has it. Otherwise an empty round ends the open one.
+ * A replica of the home may hold a proposal that no majority has accepted. If a majority of another
+ * datacenter had that cell, local reads would return it, such as a lock that was never held. So an
+ * atomic operation's cell is replaced by a decided one before it leaves the home. If a majority of
+ * the home has the cell, it is decided itself. Otherwise an empty round finishes the open round.
  *
- * - A proven cell is decided, because all replicas have had it.
- * - A datacenter that counts has only decided cells, and passes them on without a check.
- * - One that does not count may have been in the home. It serves no reads, so its replicas share
- *   their cells without a check until the comparison after which it counts.
- * - After the home was lost no round can end, and the cells of the survivors stand.
+ * No check is needed in these cases:
+ * - Repair has proven that all replicas have had the cell, so it is decided.
+ * - The sender's datacenter is outside the home and counts for levels. It has only decided cells.
+ * - The sender's datacenter does not count, and the cells stay within it. It may have been in the
+ *   home, but it serves no reads. Its cells are checked in the comparison after which it counts.
+ * - The home was lost. No round can end then, and the cells of the survivors stand.
  *
- * @returns whether this node must check its cells before it gives them to these replicas.
+ * @returns whether this node must check its cells before it gives them to the replicas `to`.
  */
 export function mustCheck(view: ClusterView, row: Row, to: readonly number[]): boolean {
   const { scheme, move, sites } = row
@@ -41,7 +43,7 @@ export function isHomeLost(view: ClusterView, { holders, factor, scheme, sites }
   return isLost({ holders, factor, scheme }, isGone, sites?.of)
 }
 
-/** Whether a replica takes part in rounds: it is in the home, or in the next one. */
+/** Whether a replica takes part in Paxos: it is in the home, or will be after the move. */
 export function isInHome({ scheme, move, sites }: Row, seat: number): boolean {
   if (scheme === undefined) return true
   const next = move?.stage === 'joining' ? (move.scheme ?? []) : []
@@ -58,12 +60,13 @@ const LOOKUPS_MAX = 128
 export type Decide = (key: Buffer, stamp: Buffer) => Promise<Buffer | undefined>
 
 /**
- * Replaces the cells of rounds by decided ones that are at least as new.
+ * Replaces the cells of atomic operations by decided cells that are at least as new.
  *
- * @param provenMsOf The proof of the partition of the cell with this index.
- * @param passesLocks Otherwise cells with a transaction's lock are held back. They would keep out
+ * @param provenMsOf Given a cell's index, returns the time up to which its partition is proven.
+ * @param passesLocks If false, cells with a transaction's lock are held back. They would keep out
  * plain writes, also while the home is unreachable.
- * @returns one entry for each cell: the same object if it is decided, and undefined if it must wait.
+ * @returns one entry for each cell: the same object if it is decided, and undefined if it must
+ * wait.
  */
 export async function decidedCells(
   cells: readonly Buffer[],
@@ -89,9 +92,9 @@ export async function decidedCells(
 }
 
 /**
- * Returns a plain cell with a stamp just above that of an atomic cell which would hide it. Usually
- * a round in the home does that, but the home is lost. All replicas compute the same stamp. Its
- * second half is the plain cell's time, so several such cells keep their order.
+ * Restamps a plain write just above an atomic cell that would hide it. Usually a Paxos round saves
+ * such a write, but this is for a lost home. All replicas compute the same stamp. Its second half
+ * is the plain cell's time, so several such cells keep their order.
  */
 export function raisedAbove(plain: Buffer, atomic: Buffer): Buffer {
   const raised = Buffer.from(plain)

@@ -5,11 +5,11 @@ import { DAMAGED, type RepairContext, type Work } from './repair-context'
 
 /** The pages that one replica has sent of one partition so far. */
 class Received {
-  /** The sums of its pages' leaves, two lanes each; undefined while all are zero. */
+  /** The leaf hashes summed over the pages, as two 32-bit lanes each; undefined if all zero. */
   lanes: Uint32Array | undefined
-  /** The entries that were not passed on yet, in the order of their keys. */
+  /** The listed keys with their versions, in key order, that were not passed on yet. */
   entries: Buffer[] = []
-  /** The last key that its pages cover; undefined before the first page and after the last. */
+  /** The last key that the pages cover; undefined before the first page and after the last. */
   until: Buffer | undefined
   isComplete = false
 
@@ -40,18 +40,19 @@ export interface Listing {
 }
 
 /**
- * Reads the digests of partitions from all their replicas, page by page.
+ * Reads the digests of partitions from all their replicas, page by page. A page has leaf hashes,
+ * each for one bucket of keys, and entries, which list single keys with their versions.
  *
- * Each replica ends its pages where it must, so they do not line up. Leaves are simply added up.
- * Entries wait until all replicas have passed their key. A replica is not asked while it has a
- * message's worth of waiting entries, which bounds the memory. The replica that is furthest behind
- * has none waiting, so the reading always goes on.
+ * Each replica chooses where its pages end, so the pages do not line up. Leaf hashes are simply
+ * added up. Entries wait until all replicas have got past their key. A replica is not asked while
+ * it has a message's worth of waiting entries, which bounds the memory. The replica that is
+ * furthest behind has none waiting, so the reading always makes progress.
  */
 export class DigestReader {
   private readonly received = new Map<Work, Map<Participant, Received>>()
   private readonly shares: ReadonlyMap<Participant, readonly Work[]>
 
-  /** @param listedLeaves See `RepairPage`. */
+  /** @param listedLeaves The leaves whose keys replicas must list: see `RepairPage`. */
   constructor(
     private readonly context: RepairContext,
     private readonly works: readonly Work[],
@@ -105,7 +106,7 @@ export class DigestReader {
 
   private async readPage(participant: Participant, all: readonly Work[]): Promise<void> {
     const { context, scope, listedLeaves } = this
-    // A page salvages all its partitions, or none.
+    // Salvage (reading a damaged replica) applies to all partitions of a page, or to none.
     const isSalvage = all[0]!.salvaged === participant
     const end = all.findIndex(({ salvaged }) => (salvaged === participant) !== isSalvage)
     const left = end < 0 ? all : all.slice(0, end)
@@ -129,7 +130,7 @@ export class DigestReader {
     })
   }
 
-  /** Removes the entries of the keys that all replicas have passed. */
+  /** Removes and returns the entries of the keys that all replicas have got past. */
   private takeListing(work: Work): Listing | undefined {
     const all = [...this.received.get(work)!.values()]
     let limit: Buffer | undefined

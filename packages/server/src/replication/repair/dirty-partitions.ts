@@ -3,9 +3,9 @@ import { leadingMember } from '../../cluster/topology/leadership'
 import type { Participant } from './repair-calls'
 
 /**
- * Partitions of which some replica is known to lack data. They are stored here until the nodes that
- * lead their comparisons have been notified. They are only in memory: after a crash, the next
- * regular comparison finds the differences anyway.
+ * Partitions of which some replica is known to lack data. They wait here until the nodes that lead
+ * their repair have been notified. They are only in memory: after a crash, the next regular
+ * comparison finds the differences anyway.
  */
 export class DirtyPartitions {
   private readonly waiting = new Set<number>()
@@ -16,8 +16,8 @@ export class DirtyPartitions {
   }
 
   /**
-   * Marks all partitions of keyspace 0, when it is unknown which lack data. In other keyspaces, the
-   * replicas that have the missing cells find them: see `UnprovenPartitions`.
+   * Marks all partitions of keyspace 0, when it is unknown which lack data. Other keyspaces need no
+   * mark: a replica that has the missing cells tracks their partition in `UnprovenPartitions`.
    */
   addAll(): void {
     this.all = true

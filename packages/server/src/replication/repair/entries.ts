@@ -12,8 +12,8 @@ export interface Difference {
 }
 
 /**
- * Finds the differences between the entries of this replica and of another one. Both lists are in
- * the order of keys, and cover the same range.
+ * Finds the differences between the entries (keys with their versions) of this replica and of
+ * another one. Both lists are in the order of keys, and cover the same range.
  */
 export function compareEntries(own: readonly Buffer[], other: readonly Buffer[]): Difference[] {
   const differences: Difference[] = []
@@ -46,6 +46,6 @@ function orderOf(own: Buffer | undefined, other: Buffer | undefined): number {
 function differenceOf(own: Buffer, other: Buffer): Difference | undefined {
   const order = compareVersions(own, other)
   if (order === 0) return undefined
-  // If the order is NaN, it is decided where both values are known.
+  // NaN means that only the values can decide, so the cell is copied both ways.
   return { key: entryKey(own), pull: !(order > 0), push: !(order < 0) }
 }

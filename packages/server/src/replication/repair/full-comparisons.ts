@@ -1,8 +1,9 @@
 /**
- * When a comparison reads the proven cells too. Pure.
+ * Decides when repair compares all cells of a partition. Pure.
  *
- * A partial comparison trusts the proof, so only a full one finds that a replica has lost a proven
- * cell. A comparison is full:
+ * A comparison leaves a proof: a stamp up to which all replicas have the same cells. A partial
+ * comparison reads only the cells above the proof, so only a full one finds that a replica has lost
+ * an older cell. A comparison is full:
  *
  * - when the partition's weekly turn has come (`isFullTurn`);
  * - when a user asks for it;
@@ -13,11 +14,12 @@
  */
 
 /**
- * Whether a partition's turn lies between its proof and the cutoff. The turns of all partitions are
- * spread evenly over the interval. Nothing is stored: only a full comparison moves the proof past a
- * turn, whichever node leads it, and however often it fails first.
+ * Whether a partition's turn for a full comparison lies between its last proof and the cutoff of
+ * this comparison. The turns of all partitions are spread evenly over the interval. Nothing needs
+ * to be stored: only a successful full comparison moves the proof past a turn, whichever node leads
+ * it.
  *
- * @param share The partition's number over the number of partitions.
+ * @param share The partition's number divided by the number of partitions.
  */
 export function isFullTurn(
   share: number,
@@ -40,7 +42,7 @@ export class ClockSetBack {
   /** @param highestMs The latest time that the clock is known to have shown, before a restart. */
   constructor(private highestMs: number) {}
 
-  /** @returns by how much the clock was set back since the last such answer; usually 0. */
+  /** @returns by how much the clock was set back since that was last reported; usually 0. */
   observe(wallMs: number): number {
     const backMs = this.highestMs - wallMs
     if (backMs > 0 && backMs < SET_BACK_MS_MIN) return 0

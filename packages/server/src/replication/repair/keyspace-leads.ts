@@ -10,9 +10,9 @@ import {
 import type { RepairState } from './repair-state'
 import type { Unproven } from './unproven-partitions'
 
-/** A partition that is written is noticed within this time, or a part of a shorter interval. */
+/** A newly written partition is noticed within this time, or sooner with a short interval. */
 const NOTICE_MS = 5_000
-/** Partitions whose full comparison is due are searched this often, or more in short intervals. */
+/** How often to look for due full comparisons, unless their interval is short. */
 const SEARCH_MS = 3_600_000
 const INTERVAL_SHARE = 1 / 4
 /** A replica reminds the leader of a partition that was not compared in this many intervals. */
@@ -27,36 +27,38 @@ export interface KeyspaceLeadsParts {
   readonly fullDue: () => (partition: number) => boolean
   /** Called for a partition that needs no comparison until it is written again. */
   readonly onProven: (partition: number) => void
-  /** Called for a partition of which its leader must be reminded. */
+  /** Called for a partition whose leader must be reminded to compare it. */
   readonly onOverdue: (partition: number) => void
 }
 
 /**
- * Chooses the partitions of keyspaces other than 0 whose comparisons this node leads: those of its
- * `UnprovenPartitions` of which it is the first live replica. That replica may have missed the only
- * write to a partition, so the others remind it of partitions that have waited too long.
+ * Chooses the partitions of keyspaces other than 0 whose repair this node leads. These partitions
+ * are compared only after they were written, and each replica tracks that in `UnprovenPartitions`.
+ * The first live replica leads. It may have missed the only write to a partition, so the other
+ * replicas remind it of partitions that have waited too long.
  *
- * Rejected: that they lead the comparison themselves. After a long outage all replicas would do so
- * at the same time, and each would copy the missing cells.
+ * Rejected: the other replicas lead such a comparison themselves. After a long outage all of them
+ * would do so at the same time, and each would copy the missing cells.
  *
- * While backups hold tombstones, idle partitions are compared too. An increment begins at the
- * oldest proof of its keyspace, and an idle partition would keep that proof old for ever.
+ * While backups keep tombstones from being purged, idle partitions are compared too. An incremental
+ * backup begins at the oldest stamp up to which a partition of its keyspace is proven equal, and an
+ * idle partition would keep that stamp old for ever.
  */
 export class KeyspaceLeads {
-  /** Since when the oldest of them has waited, by the wall clock, when they were last chosen. */
+  /** The earliest `sinceMsOf` among the chosen partitions, when they were last chosen. */
   oldestMs = Number.POSITIVE_INFINITY
-  /** `Leadership.led` when `all` was made. */
+  /** The `Leadership.led` from which `all` was built. Undefined forces a rebuild. */
   private first: readonly LedPartition[] | undefined
   private all: readonly LedPartition[] = []
   private seen = { atMs: 0, timesAdded: 0, timesDirtied: 0 }
   private view: ClusterView | undefined
-  /** The numbers of the keyspaces whose proofs must advance for backups. */
+  /** The numbers of the keyspaces whose idle partitions are compared too, for backups. */
   private backedUp: ReadonlySet<number> = new Set()
   private searchedMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly parts: KeyspaceLeadsParts) {}
 
-  /** `Leadership.led`, followed by these partitions. It is the same array until they change. */
+  /** Returns `Leadership.led` plus the chosen partitions; the same array until they change. */
   ledBy(leadership: Leadership): readonly LedPartition[] {
     const { led, view } = leadership
     if (view !== this.view) this.addBackedUp(view)
@@ -93,8 +95,9 @@ export class KeyspaceLeads {
   }
 
   /**
-   * The replicas of a partition count as equal until it is written.
-   * @returns the later of that time and the last comparison; 0 if there was neither.
+   * Returns since when a partition has waited for a comparison. Its replicas count as equal until
+   * it is written, so this is the later of that write and the last comparison; 0 if there was
+   * neither.
    */
   sinceMsOf(partition: number): number {
     const { state, clock } = this.parts

@@ -83,14 +83,18 @@ export interface LocalRepairParts {
   readonly wallMs: () => number
   readonly monotonicMs: () => number
   readonly limits?: RepairLimits
-  /** See `salvage.ts`. Default: no partition is salvaged. */
+  /** Lets a damaged replica take part in a comparison: see `salvage.ts`. Default: never. */
   readonly salvage?: {
     isAllowed(partition: number): boolean
     damaged(): Promise<readonly number[]>
   }
 }
 
-/** This node's own replicas in a comparison. */
+/**
+ * Answers the calls of a repair comparison from this node's store, whichever node leads the
+ * comparison. `repair-session.ts` has the order of the calls. The proof of a partition (`provenMs`)
+ * is the stamp up to which its replicas are known to agree: see `proof-rule.ts`.
+ */
 export class LocalRepairPeer implements RepairPeer {
   private readonly limits: RepairLimits
 
@@ -201,7 +205,7 @@ export class LocalRepairPeer implements RepairPeer {
     for (const key of keys) {
       const cell = await this.readOrSalvage(partition, key)
       if (cell !== undefined) {
-        // A single cell may have any size.
+        // The first cell is always returned, whatever its size.
         if (cells.length > 0 && bytes + cell.length > this.limits.messageBytes) break
         cells.push(cell)
         bytes += cell.length
@@ -219,9 +223,10 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   /**
-   * Stores cells although they are proven. Under the comparison's proof, a cell that is still the
-   * newest at another replica was not deleted. Under a later proof it may have been, and this node
-   * may have purged the tombstone.
+   * Stores cells that this replica lacks although the proof covers their stamps. Under the proof
+   * that the comparison uses, a cell that is still the newest at another replica was not deleted.
+   * If this node has a later proof, it refuses: the cell may have been deleted since, and its
+   * tombstone purged.
    */
   async restore({ partition, provenMs, cells }: RepairRestore): Promise<RepairApplied> {
     const { local, counters, wallMs } = this.parts
@@ -230,8 +235,9 @@ export class LocalRepairPeer implements RepairPeer {
     }
     const restore = async (cell: Buffer): Promise<boolean> => {
       const hash = this.admit(partition, cell)
-      // In a long comparison a value may expire, and be purged. It is then needed only to hide an
-      // older version. Like a tombstone it is harmless under any proof, so the read may take time.
+      // During a long comparison the value may expire and be purged. It is then needed only to hide
+      // an older version. Like a tombstone it is harmless under any proof, so it does not matter if
+      // the proof advances during this read.
       const hasExpired = !isTombstone(cell, 0) && isExpired(cell, 0, wallMs())
       if (hasExpired && (await this.read(partition, cellKey(cell, 0))) === undefined) return false
       const outcome = await outcomeOf((sink) => local.restore(cell, partition, hash, sink))
@@ -241,14 +247,12 @@ export class LocalRepairPeer implements RepairPeer {
     return { applied: (await Promise.all(cells.map(restore))).filter((each) => each).length }
   }
 
-  /**
-   * Like `apply`, for many well-formed cells back to back. It does not return how many were needed.
-   */
+  /** Like `apply`, for well-formed cells packed in one buffer. Does not count applied cells. */
   async applyAll(partition: number, cells: Buffer): Promise<void> {
     const writes = new BulkWrites(this.parts)
     const written = writes.write(partition, cells)
-    // Both writes begin in this turn. Later the partition may have been emptied, and have another
-    // repair cutoff.
+    // All writes must begin in this turn of the event loop. Later the partition may have been
+    // emptied, and have another repair cutoff.
     await Promise.all([written, ...writes.proven.map((cell) => this.write(partition, cell))])
   }
 
@@ -282,7 +286,7 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   async promises(call: RepairPromises): Promise<RepairPromised> {
-    // Writes that were accepted under an earlier version of the row must be visible to the
+    // Writes that were accepted before the partition's replicas changed must be visible to the
     // comparison.
     await this.parts.store.sync()
     return promisesAbout(this.parts.local.promises, call, this.limits)
@@ -296,7 +300,7 @@ export class LocalRepairPeer implements RepairPeer {
     return presentRoots(this.parts.store, partitions, this.limits.examinedCells)
   }
 
-  /** Makes a promise that another replica has made, unless this replica covers it already. */
+  /** Step 3 of `moved-promises.ts`: promises a ballot, unless this replica covers it already. */
   private async takeOver({ partition, key, ballot }: KeyPromise): Promise<void> {
     const { local, stamper, partitionBits, monotonicMs } = this.parts
     const hash = keyHash(key, 0, key.length)
@@ -340,9 +344,7 @@ export class LocalRepairPeer implements RepairPeer {
     await local.keep(promise)
   }
 
-  /**
-   * Notifies the store once the proofs are durable. If the save fails, the next proof tries again.
-   */
+  /** Notifies the store once the proofs are durable. A failed save is retried by the next proof. */
   private notifyStore(): void {
     const { state, notifier } = this.parts
     state.save().then(
@@ -352,8 +354,9 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   /**
-   * A proof that one replica knows holds for all replicas. Comparisons stay full until one has
-   * succeeded, if this one is full, or if this node has not taken part in any proof.
+   * Adopts the leader's proofs: a proof that one replica knows holds for all replicas. If this
+   * comparison is full, or this node has no proof of its own yet, the partition's comparisons stay
+   * full until one of them succeeds.
    */
   private learn(partitions: readonly number[], provenMs: readonly number[], isFull: boolean): void {
     const { local, state } = this.parts
@@ -369,7 +372,7 @@ export class LocalRepairPeer implements RepairPeer {
     return this.parts.salvage?.isAllowed(partition) === true
   }
 
-  /** Like `read`. A salvage gets the newest cell above the proof that damage has left. */
+  /** Like `read`, but a salvage falls back to the newest readable cell above the proof. */
   private readOrSalvage(partition: number, key: Buffer): Promise<Buffer | undefined> {
     const read = this.read(partition, key)
     if (!this.maySalvage(partition)) return read
@@ -388,7 +391,7 @@ export class LocalRepairPeer implements RepairPeer {
     })
   }
 
-  /** Like `write`, but a failure does not count if damage hides the key. */
+  /** Like `write`, but returns false instead of failing if the key lies in a damaged block. */
   private async writeIfReadable(partition: number, cell: Buffer): Promise<boolean> {
     try {
       return await this.write(partition, cell)
@@ -433,7 +436,7 @@ export class LocalRepairPeer implements RepairPeer {
     return hash
   }
 
-  /** @returns whether the cell is now the newest of its key. */
+  /** Stores another replica's cell. @returns whether it is now the newest of its key. */
   private async write(partition: number, cell: Buffer): Promise<boolean> {
     const { local, counters } = this.parts
     const hash = this.admit(partition, cell)
@@ -450,10 +453,7 @@ export class LocalRepairPeer implements RepairPeer {
     return false
   }
 
-  /**
-   * Whether the tombstone comes from a value that has expired at another replica, and is still live
-   * here.
-   */
+  /** Whether this replica still holds the live value whose expiry the tombstone records. */
   private async lives(partition: number, tombstone: Buffer): Promise<boolean> {
     if (!isEnded(tombstone)) return false
     const cell = await this.read(partition, cellKey(tombstone, 0))

@@ -29,7 +29,7 @@ export class ManualRepair {
     return this.pending.has(partition)
   }
 
-  /** Gives up all other partitions, because this node no longer leads them. */
+  /** Gives up the pending partitions that are not in `partitions`, which this node still leads. */
   keepOnly(partitions: ReadonlySet<number>, node: string): void {
     const blockers = [{ node, reason: 'another node leads the partition now' }]
     for (const partition of [...this.pending]) {

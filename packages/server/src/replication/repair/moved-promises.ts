@@ -11,48 +11,51 @@ import type { RepairPeer } from './repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 
 /**
- * Promises move with their partition. When its replicas change, those that take part in the
- * comparison (`streaming/comparison-set.ts`) do the following before the next replicas count alone:
+ * Moves Paxos promises along with their partition. When the partition's replicas change, the
+ * participants of the move's comparison (`streaming/comparison-set.ts`) do the following before the
+ * next replicas may form a quorum without the present ones:
  *
- * 1. Each names the ballots that it has promised to coordinators of atomic operations.
- * 2. They copy the newest cell of each key to all of them.
- * 3. Each promises the highest ballot that was named for a key, durably before it confirms.
+ * 1. Each participant lists the ballots that it has promised to coordinators of atomic operations.
+ * 2. The newest cell of each key is copied to all participants.
+ * 3. Each participant promises the highest ballot listed for a key, durably before it confirms.
  *
  * **Why.** A majority promises a ballot before an operation reads the key. From then on nothing may
  * be decided under an older ballot: the coordinator may come back with its result, or a single
- * replica may have it already. That result has the higher ballot, so it would overwrite whatever
- * others had decided meanwhile.
+ * replica may have that result already. The result has the higher ballot, so it would overwrite
+ * whatever other operations had decided meanwhile.
  *
- * **Why it holds.** A replica *covers* a ballot if it has promised that one or a later one, or
+ * **Why it holds.** A replica *covers* a ballot if it has promised that ballot or a later one, or
  * holds a cell with a stamp at least as new. Then it refuses older ballots. Two majorities share a
  * replica, so nothing older is decided while a majority covers the ballot. And a majority always
- * does:
+ * covers it:
  *
  * - *While the replicas stay the same*, a promise is lifted only by a cell at least as new as the
- *   ballot, and that cell is replaced only by a newer one.
- * - *When they change*, the participants overlap each majority of the present replicas, so one of
- *   them covers the ballot. It did so before step 1, since it refuses requests of earlier versions
- *   of the row from then on. If it still has the promise, all participants get that in step 3. If
- *   not, a newer cell has lifted the promise, and all participants get that cell in step 2. A
- *   majority of the next replicas is among them.
+ *   ballot, and that cell is replaced only by a newer cell.
+ * - *When the replicas change*, the participants overlap each majority of the present replicas, so
+ *   some participant covers the ballot. It covered the ballot before step 1, because from then on
+ *   it refuses requests made under earlier versions of the partition's row in the cluster map. If
+ *   it still has the promise, all participants get the promise in step 3. If not, a newer cell has
+ *   lifted the promise, and all participants get that cell in step 2. The participants include a
+ *   majority of the next replicas.
  * - *A ballot that is promised during the comparison* belongs to the new version of the row, which
  *   also needs a majority of the next replicas.
  *
  * So step 1 comes before step 2: otherwise both would miss a promise that is lifted in between.
  * Step 3 comes last, because a promise keeps out older cells that are still to be copied.
  *
- * Rejected: relying only on coordinators to forget their remembered ballots when a row changes.
- * They do that too (`paxos/proposer/last-cells.ts`), because nodes of earlier releases do not take part in
- * these steps. But a result that a single replica has already would still win.
+ * Rejected: relying only on coordinators to forget their remembered ballots when a row changes. A
+ * result that a single replica has already would still win. Coordinators do forget them too
+ * (`paxos/proposer/last-cells.ts`), because nodes of earlier releases do not take part in these
+ * steps.
  *
  * Locks of transactions move in the same way. The lock is stored in the cell, but only a promise
  * makes a replica refuse plain writes. A replica that takes over a promise checks whether its own
  * cell is locked.
  */
 export class MovedPromises {
-  /** Step 3 has begun. */
+  /** Whether step 3 has begun. */
   private isHandingOver = false
-  /** By partition and key: the highest ballot that was named. */
+  /** The promise with the highest ballot found in step 1, by partition and key. */
   private readonly found = new Map<number, Map<string, KeyPromise>>()
 
   constructor(

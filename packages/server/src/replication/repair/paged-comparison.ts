@@ -17,7 +17,7 @@ const COPY_KEYS_MAX = 256
  */
 const ATTEMPTS_MAX = 3
 
-/** Keys that go the same way. Without `route` they differ below the proof. */
+/** Keys with the same source and targets. Keys that differ below the proof have no `route`. */
 interface Copy {
   readonly work: Work
   readonly route: { readonly from: Participant; readonly to: readonly Participant[] } | undefined
@@ -25,17 +25,19 @@ interface Copy {
 }
 
 /**
- * The comparison from `FeatureLevel.partialRepair` on. It applies `proof-rule.ts` to each key:
+ * Compares replicas by digests that are read page by page; used from `FeatureLevel.partialRepair`
+ * on. It applies `proof-rule.ts` to each key:
  *
- * 1. `compare` reads the replicas' digests. They hash the cells up to the cutoff, and list the keys
- *    with a later one. Keys that only some replicas have listed are copied on the way.
- * 2. `mend` reads the partitions with differing leaves again, and lets all replicas list the keys
- *    of those leaves. It copies what differs. If that is only keys that were overwritten meanwhile,
+ * 1. `compare` reads the replicas' digests. A digest hashes the cells up to the repair cutoff into
+ *    leaves, and lists the keys that have a later cell. A key that only some replicas have listed
+ *    is copied immediately.
+ * 2. `mend` reads the partitions with differing leaves again, and has all replicas list the keys of
+ *    those leaves. It copies the cells that differ. If these keys were only overwritten meanwhile,
  *    the partition counts as equal.
  */
 export class PagedComparison implements Comparison {
   private readonly copier: CellCopier
-  /** The partitions that may differ, each with one bit for each leaf that does. */
+  /** The partitions that may differ, each with a bitmap of its differing leaves. */
   private readonly differing = new Map<Work, Buffer>()
 
   constructor(
@@ -87,7 +89,7 @@ export class PagedComparison implements Comparison {
     const { isMove, cutoffMs, relays } = context.plan
     const sites = relays && replicas.map((each) => relays.siteOf(each))
     for (const { key, versions } of byKey(entries)) {
-      // A move needs the newest cell everywhere, also if all replicas have one above the cutoff.
+      // A move needs the newest cell everywhere, even if each replica has a cell above the cutoff.
       const verdict = judgeKey(
         versions,
         work.provenMs,
@@ -107,7 +109,7 @@ export class PagedComparison implements Comparison {
     return copies
   }
 
-  /** A salvage copies only to heirs: see `salvage.ts`. */
+  /** A salvage (`salvage.ts`) copies only to replicas that may serve clients after the move. */
   private withNeededTargets(work: Work, copy: KeyVerdict['copies'][number]): KeyVerdict['copies'] {
     if (work.salvaged === undefined) return [copy]
     const { context } = this
@@ -140,7 +142,7 @@ export class PagedComparison implements Comparison {
   }
 }
 
-/** Changes the copies of a key so that a replica gets it from its own datacenter if possible. */
+/** Reroutes a key's copies so that each target is served from its own datacenter if possible. */
 function fromNeighbours(
   copies: KeyVerdict['copies'],
   versions: readonly (Buffer | undefined)[],
@@ -163,7 +165,7 @@ function fromNeighbours(
   })
 }
 
-/** Merges lists of entries, each in the order of its keys. */
+/** Merges the replicas' sorted lists of entries. Yields each key with every replica's entry. */
 function* byKey(
   lists: Listing['entries'],
 ): Generator<{ key: Buffer; versions: (Buffer | undefined)[] }> {

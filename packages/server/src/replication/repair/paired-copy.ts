@@ -11,8 +11,8 @@ const COPIES_MAX = 8
 const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
 
 /**
- * Compares this node with one other replica after the other, key by key, and copies what differs.
- * Moves use it, and repair below `FeatureLevel.partialRepair`.
+ * Compares this node with each other replica in turn, key by key, and copies what differs. Moves
+ * use this class, and so does repair below `FeatureLevel.partialRepair`.
  */
 export class PairedCopy {
   private readonly copier: CellCopier
@@ -21,7 +21,6 @@ export class PairedCopy {
     this.copier = new CellCopier(context)
   }
 
-  /** Makes differing partitions equal. */
   async copyAll(differing: ReadonlyMap<Work, readonly Participant[]>): Promise<void> {
     const waiting = [...differing].reverse().values()
     const errors = await forEachLimited(waiting, COPIES_MAX, (next) => this.copyOne(...next))
@@ -41,10 +40,7 @@ export class PairedCopy {
     }
   }
 
-  /**
-   * Exchanges the newest versions with another replica. The remaining replicas get the versions
-   * that were new to this one.
-   */
+  /** Exchanges the newest versions with `other`. Fetched cells go to the other replicas too. */
   private async copy(work: Work, other: Participant): Promise<void> {
     const { epoch } = this.context.plan
     const { partition, provenMs } = work
@@ -67,8 +63,8 @@ export class PairedCopy {
   }
 
   /**
-   * This node's entries up to and including the key `until`; all of them if it is undefined. The
-   * other replica may lack millions of them, so the result may end at an earlier key.
+   * Lists this node's entries up to and including the key `until`, or all if `until` is undefined.
+   * The other replica may lack millions of them, so the list may end at an earlier key.
    */
   private async listOwn(
     call: Parameters<RepairPeer['list']>[0],

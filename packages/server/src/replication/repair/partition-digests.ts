@@ -5,8 +5,8 @@ import type { RepairCutoffs } from '../replica/repair-cutoffs'
 import { DEFAULT_LIMITS } from './repair-limits'
 
 /**
- * The cached root of a partition, and the limits for which it was computed. If it differs from
- * another replica's, the leaves are computed again.
+ * The cached root hash of a partition, and the time limits for which it was computed. The leaves
+ * are not kept with it: they are computed again if the root differs from another replica's.
  */
 interface Kept {
   readonly root: Buffer
@@ -14,8 +14,8 @@ interface Kept {
   readonly judgedMs: number
   readonly provenMs: number
   /**
-   * The partition's count of arrivals just before the root was computed. The root includes all of
-   * them.
+   * How many cells had arrived in the partition just before the root was computed. The root covers
+   * all these cells.
    */
   readonly arrivals: number
   readonly hasDead: boolean
@@ -31,7 +31,7 @@ export interface Roots {
 
 export interface DigestOptions {
   readonly buggify?: Ports['buggify']
-  /** Whether roots are used again in later comparisons. */
+  /** Whether root hashes are cached for later comparisons. */
   readonly keepsRoots: boolean
   /** Leaves are cached for this many partitions. */
   readonly leavesMax: number
@@ -41,8 +41,9 @@ const USUAL_OPTIONS: DigestOptions = { keepsRoots: true, leavesMax: DEFAULT_LIMI
 const NOTHING = Buffer.alloc(DIGEST_BYTES)
 
 /**
- * Caches the roots of this node's partitions between comparisons. A root is computed again only if
- * cells have arrived in the partition, or if the limits of the comparison would change the result.
+ * Caches the root hashes of this node's partitions between repair comparisons. A root is computed
+ * again only if cells have arrived in the partition, or if the comparison's time limits (cutoff,
+ * proof, and the time at which expiry is judged) would change the result.
  */
 export class PartitionDigests {
   /** How many partitions were hashed, and how many cached roots were still valid. */
@@ -50,8 +51,8 @@ export class PartitionDigests {
   reused = 0
   private readonly kept = new Map<number, Kept>()
   /**
-   * Leaves of the partitions that were hashed last, because the leader asks for those that differ
-   * next. The oldest come first.
+   * The leaves of the partitions that were hashed last, oldest first. The leader of the comparison
+   * asks for the leaves next, if the roots differ.
    */
   private readonly leavesOf: BoundedMap<{ readonly leaves: Uint8Array | undefined }, number>
 
@@ -64,8 +65,10 @@ export class PartitionDigests {
   }
 
   /**
+   * Returns the root hash of each partition, from the cache if possible.
+   *
    * @param partitions In rising order. @param provenMs One for each partition.
-   * @param judgedMs See `DigestRequest`.
+   * @param judgedMs The time at which expiry is judged: see `DigestRequest`.
    * @throws the errors of `CellStore.digest`.
    */
   async roots(
@@ -147,7 +150,7 @@ export class PartitionDigests {
     return digests
   }
 
-  /** Whether the root would be the same with these limits. */
+  /** Whether hashing the partition with these time limits would give the cached root again. */
   private isValid(
     kept: Kept,
     partition: number,

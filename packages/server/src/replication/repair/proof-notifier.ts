@@ -1,8 +1,8 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
 /**
- * Notifies the store that more is proven: immediately the first time, then at most once in an
- * interval. Each time the store searches the delete log for tombstones that it may purge.
+ * Notifies the store that repair has proven more: immediately the first time, then at most once per
+ * interval, because each notification makes the store search for tombstones that it may purge.
  */
 export class ProofNotifier {
   private timer: Timer | undefined

@@ -1,49 +1,52 @@
 import { compareVersions, entryStampMs, hasSameStamp } from '@cassiopeia/storage'
 
 /**
- * The rule by which a comparison extends a proof. Pure. docs/internals/repair.md applies it to
- * restarts, moves, expiry and atomic operations.
+ * The rule by which a repair comparison extends the proof of a partition. Pure.
+ * docs/internals/repair.md applies the rule to restarts, moves, expiry and atomic operations.
  *
- * **A proof up to P** says: for each key, every replica has the newest cell up to P that any of them
- * has stored, or a later one, or has purged it. So a tombstone up to P may be purged: no replica has
- * a version that it covers, and the repair cutoff keeps such versions out.
+ * **A proof up to stamp P** says: for each key, every replica has the newest cell up to P that any
+ * replica has stored, or has a later cell, or has purged it. So a tombstone up to P may be purged:
+ * no replica has a version that the tombstone covers, and none can get one, because replicas refuse
+ * writes with stamps up to their repair cutoff.
  *
- * **From P to the cutoff C.** Each replica has refused writes up to C before it is looked at, so it
- * shows at least every cell up to C that it has ever taken from a writer. Later it gets such cells
- * only as copies of those. So for a key, the newest cell that any replica shows is at least the
- * newest up to C, and it is enough that each replica has that cell, or one above C. For each key:
+ * **From P to the cutoff C.** Each replica begins to refuse writes up to C before its digest is
+ * taken. So the digest shows at least every cell up to C that the replica has ever taken from a
+ * writer. Afterwards, cells up to C only get copied between replicas. So for a key, the newest cell
+ * that any replica shows is at least the newest up to C, and it is enough that each replica has
+ * that cell, or a cell above C. For each key:
  *
  * 1. No replica shows a cell above P. The old proof covers the key, so it is not even read.
  * 2. All show the same cell between P and C. Equal leaves of their digests say so.
  * 3. All show a cell above C. Each of these is later than everything up to C.
- * 4. Only some show a cell above C. That cell may have replaced one up to C which the others lack,
- *    and which a read is just writing back to them. Under the new proof they would ignore it, and
- *    the next read would return an older value. So the later cell is copied to them.
+ * 4. Only some show a cell above C. That cell may have replaced a cell X up to C which the others
+ *    lack, and which a read is just writing back to them. Under the new proof they would ignore X,
+ *    and the next read would return an older value. So the later cell is copied to them.
  * 5. They show different cells up to C. The newest is copied, and the partition is compared again.
  *
  * The argument needs one look at each replica for each key, at any moments after the cutoffs rose.
- * Pages may thus end anywhere, and an overwrite between two replicas' digests is only case 4.
+ * So a digest's pages may end anywhere, and an overwrite between two replicas' digests is case 4.
  *
- * Rejected: to compare again after case 4 too. Under steady overwrites that never ends.
+ * Rejected: comparing again after case 4 too. Under steady overwrites that never ends.
  */
 
 /** The work that a key needs before its partition can be proven. */
 export interface KeyVerdict {
   /**
-   * 'overtaken': case 4, or the cell has expired meanwhile. 'differs': case 5. 'lost': the replicas
-   * differ below the proof, which only a full comparison sees. That has no `copies`, because
-   * entries do not show the dead cells there.
+   * - 'overtaken': case 4, or the cell has expired meanwhile.
+   * - 'differs': case 5.
+   * - 'lost': the replicas differ below the proof, which only a full comparison sees. `copies` is
+   *   empty, because entries omit tombstones and expired values below the proof.
    */
   readonly kind: 'overtaken' | 'differs' | 'lost'
-  /** Replicas are given by their indexes. */
+  /** `from` and `to` are indexes into the `entries` of `judgeKey`. */
   readonly copies: readonly { readonly from: number; readonly to: readonly number[] }[]
 }
 
 const LOST: KeyVerdict = Object.freeze({ kind: 'lost', copies: [] })
 
 /**
- * @param entries What each replica has listed for one key; at least one has.
- * @returns undefined if the key needs nothing.
+ * @param entries Each replica's entry for one key. At least one replica has listed the key.
+ * @returns the copies that the key needs; undefined if it needs none.
  */
 export function judgeKey(
   entries: readonly (Buffer | undefined)[],
@@ -62,7 +65,8 @@ export function judgeKey(
   if (newestMs > cutoffMs || to.every((i) => hasDied(entries[i], newest))) {
     return { kind: 'overtaken', copies }
   }
-  // A client has used one stamp for several values. Which wins is decided where they meet.
+  // A client has used one stamp for several values, so the entries cannot tell which value wins.
+  // Each value is copied to all other replicas, and their stores decide.
   for (const from of to) {
     const entry = entries[from]
     if (entry === undefined || !Number.isNaN(compareVersions(entry, newest))) continue
@@ -71,7 +75,7 @@ export function judgeKey(
   return { kind: 'differs', copies }
 }
 
-/** Whether an older entry has the stamp of the newest, which is therefore dead. */
+/** Whether `entry` is the same version as `newest`, but was listed before it had expired. */
 function hasDied(entry: Buffer | undefined, newest: Buffer): boolean {
   return entry !== undefined && hasSameStamp(entry, newest) && compareVersions(entry, newest) < 0
 }

@@ -23,7 +23,7 @@ export const RELAYS = new PeerInterface<RelayPeer>(
   {
     send: {
       method: 'repair-send',
-      // It waits for its turn on the link, for rounds to end, and for two relays.
+      // The call waits for its turn on the link, for Paxos rounds to end, and for two relays.
       timeoutMs: 60_000,
       isCall: (call) => isListOf(call.keys, isFilled) && hasTargets(call),
       isAnswer: (answer) => {

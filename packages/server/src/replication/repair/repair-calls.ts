@@ -39,7 +39,10 @@ const QUICK_MS = 10_000
  */
 const DIGEST_MS = 30_000
 
-/** False for a node that is not connected, because it may be upgraded before it connects again. */
+/**
+ * Whether the peer's release cannot move Paxos promises. False for a peer that is not connected,
+ * because it may be upgraded before it connects again.
+ */
 const lacksPromises = (peer: PeerLink | undefined): boolean =>
   peer?.open === true && !peer.movesPromises
 
@@ -167,7 +170,7 @@ function isPageCall(call: Fields): boolean {
   )
 }
 
-/** A page must also go forward. Otherwise the caller would ask for it again and again. */
+/** Validates a page. It must end after `afterKey`, or the caller would ask for it for ever. */
 function isPage(answer: unknown, { partitions, afterKey }: RepairPage): boolean {
   const { parts, until, damaged, cells } = fieldsOf<RepairPaged>(answer)
   if (!isListOf(parts, isPart) || parts.length === 0 || parts.length > partitions.length)
@@ -230,9 +233,7 @@ function isNumbers(value: unknown, length?: number): boolean {
   )
 }
 
-/**
- * The replicas of one node in a comparison: this node or another. Failed calls throw CassioError.
- */
+/** The calls that a comparison makes to a node, local or remote. Failed calls throw CassioError. */
 export interface RepairPeer {
   begin(call: RepairBegin): Promise<RepairBegun>
   digests(call: RepairDigests): Promise<RepairDigested>
@@ -249,12 +250,12 @@ export interface RepairPeer {
   promises(call: RepairPromises): Promise<RepairPromised>
   /** Makes the node promise the same ballots. They are durable when it answers. */
   promise(call: RepairPromise): Promise<void>
-  /** The roots of partitions at this moment. */
+  /** The root hashes of the partitions' current cells, without a cutoff. */
   /** Only releases up to 0.4.0 ask for sums. */
   sums(call: RepairSums): Promise<RepairSummed>
 }
 
-/** Another replica that takes part in the comparison. */
+/** A replica that takes part in a comparison. */
 export interface Participant {
   readonly name: string
   readonly peer: RepairPeer

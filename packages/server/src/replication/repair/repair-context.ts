@@ -3,11 +3,11 @@ import type { Participant } from './repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan'
 
-/** One partition of a session. */
+/** The state of one partition in a repair session. */
 export interface Work {
   readonly partition: number
   readonly others: readonly Participant[]
-  /** The highest proof that any replica knows. */
+  /** The highest stamp up to which any replica knows the partition to be proven. */
   provenMs: number
   /** Whether the cells up to the proof are compared too. */
   isFull: boolean
@@ -22,16 +22,19 @@ export interface Work {
 export interface Comparison {
   /** Compares digests. @returns the partitions that may differ. */
   compare(works: readonly Work[]): Promise<Work[]>
-  /** Copies what the last `compare` has found. Sets `isCopied` where another one must follow. */
+  /** Copies what `compare` has found. Sets `isCopied` on partitions that must be compared again. */
   mend(): Promise<void>
 }
 
-/** Why a replica blocks a partition. */
+/** The reason that is reported when damage keeps a partition from being compared. */
 export const DAMAGED = 'a damaged block lies in the partition'
 
-/** The state that a session's steps share: plan, replicas, and the outcome of each partition. */
+/**
+ * The state that the steps of a repair session share: the plan, the replicas, and each partition's
+ * outcome. A partition is *blocked* once a step has failed for it; later steps skip it.
+ */
 export class RepairContext {
-  /** The limits that decide which cells count, as parameters of the calls to replicas. */
+  /** The repair cutoff and the time at which expiry is judged, as sent to the replicas. */
   readonly limits: { readonly cutoffMs: number; readonly judgedMs?: number }
   private readonly outcomes = new Map<number, PartitionOutcome>()
 
@@ -43,8 +46,8 @@ export class RepairContext {
   ) {
     checkPlan(plan, own)
     const { cutoffMs, judgedMs } = plan
-    // A release that judges expiry by the cutoff would leave out values that are live for the
-    // others, and the session would conclude that they have expired there.
+    // An earlier release ignores `judgedMs` and judges expiry by the cutoff. It would omit values
+    // that are live on the other replicas, and the session would conclude that they have expired.
     const isKnown = plan.others.flat().every(({ judgesByCutoff }) => judgesByCutoff !== true)
     this.limits = judgedMs !== undefined && isKnown ? { cutoffMs, judgedMs } : { cutoffMs }
   }
@@ -54,10 +57,7 @@ export class RepairContext {
     return [this.own, ...work.others]
   }
 
-  /**
-   * Sends a call to each replica, with the partitions that it holds. A replica that fails blocks
-   * them.
-   */
+  /** Calls `ask` for each replica with its partitions. A failed call blocks those partitions. */
   async askAll(
     works: readonly Work[],
     ask: (participant: Participant, mine: readonly Work[]) => Promise<void>,
@@ -79,7 +79,6 @@ export class RepairContext {
     }
   }
 
-  /** The partitions that each replica holds. */
   shares(works: readonly Work[]): Map<Participant, Work[]> {
     const shares = new Map<Participant, Work[]>()
     for (const work of works) {
@@ -114,7 +113,6 @@ export class RepairContext {
     work.hasDiffered = true
   }
 
-  /** One outcome for each partition of the plan. */
   results(): PartitionOutcome[] {
     const { outcomes, plan } = this
     invariant(

@@ -23,15 +23,15 @@ import type { RepairState } from './repair-state'
 import { maySalvage } from './salvage'
 
 /**
- * The store looks for tombstones to purge once in this time, or in the interval of repair if that
- * is shorter.
+ * The least time between two searches of the store for tombstones to purge. If `repairIntervalMs`
+ * is shorter, that is used instead.
  */
 const NOTIFY_MS_MAX = 60_000
 
-/** Simulations delay a digest by this, so that clients overwrite keys that others hashed. */
+/** Simulations delay a digest this long, so that clients overwrite keys between two digests. */
 const LATE_DIGEST_MS = 300
 
-/** The time for ending the open rounds of cells that are about to leave the home. */
+/** The time allowed for deciding open Paxos rounds before cells leave the home datacenters. */
 const DECIDE_MS = 3_000
 
 export interface RepairServiceParts {
@@ -51,16 +51,26 @@ export interface RepairServiceParts {
   readonly operations: () => number
 }
 
-/** Keeps replicas equal: leads comparisons, and takes part in those of other nodes. */
+/**
+ * Anti-entropy repair: makes the replicas of each partition equal, and proves up to which stamp
+ * they agree, so that tombstones can be purged. This class serves the calls of other nodes, and
+ * connects the parts of the folder:
+ *
+ * - `anti-entropy.ts` schedules the comparisons that this node leads.
+ * - `repair-session.ts` runs one comparison; `proof-rule.ts` says what it proves.
+ * - `local-repair-peer.ts` answers a comparison's calls from this node's store.
+ * - `repair-state.ts` keeps repair cutoffs and proofs on disk.
+ * - `cell-relay.ts` copies cells between datacenters.
+ */
 export class RepairService {
   /**
-   * Called with the cells that a comparison has copied here from another datacenter. Journals do
-   * not record them, so watches of this datacenter have a gap.
+   * Called with the cells that a comparison has copied here from another datacenter. The change
+   * journals do not record these cells, so watches in this datacenter get a gap.
    */
   onRemoteCopy: (cells: readonly Buffer[]) => void = () => {}
   readonly state: RepairState
   readonly limits: RepairLimits
-  /** This node's own replicas in the comparisons that it leads. */
+  /** This node as a participant of the comparisons that it leads. */
   readonly ownSide: Participant
   private readonly own: LocalRepairPeer
   private view: ClusterView | undefined
@@ -125,13 +135,12 @@ export class RepairService {
     })
   }
 
-  /** Uses this cluster map from now on. */
   setView(view: ClusterView): void {
     this.view = view
     this.antiEntropy.setView(view)
   }
 
-  /** A member's replicas in the comparisons that this node leads. */
+  /** Returns a member as a participant of the comparisons that this node leads. */
   participant(view: ClusterView, member: number): Participant {
     if (member === view.ownIndex) return this.ownSide
     const peer = view.peers[member]
@@ -165,7 +174,7 @@ export class RepairService {
     return this.loadedRelay
   }
 
-  /** The limits of a comparison that begins now: see `DigestRequest`. */
+  /** The repair cutoff and expiry time of a comparison that begins now: see `DigestRequest`. */
   cutoffs(): ReturnType<AntiEntropy['limits']> {
     return this.antiEntropy.limits()
   }
@@ -203,7 +212,6 @@ export class RepairService {
     return keys
   }
 
-  /** See `LocalRepairPeer`. */
   applyAll(partition: number, cells: Buffer): Promise<void> {
     return this.own.applyAll(partition, cells)
   }
@@ -233,7 +241,7 @@ export class RepairService {
     return answer ?? this.relay.serve(view, method, params)
   }
 
-  /** Serves a client's `repair`. */
+  /** Serves a client's call `repair`, which starts, stops or polls a manual repair. */
   command(params: unknown): RepairProgress {
     return this.antiEntropy.command(params)
   }

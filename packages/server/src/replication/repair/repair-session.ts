@@ -102,9 +102,7 @@ export class RepairSession {
     }
   }
 
-  /**
-   * Partitions without differences take part to the end too, because their promises must also move.
-   */
+  /** Runs a move's comparison. Equal partitions are not skipped: their promises must move too. */
   private async move(all: readonly Work[]): Promise<void> {
     const { context } = this
     const { epoch, paged, relays } = context.plan
@@ -127,9 +125,9 @@ export class RepairSession {
   }
 
   /**
-   * One pass is enough. Each replica is looked at after the start, so it shows at least the cell
-   * that it had then. Either all hash the same cell of a key, or the key is listed, and the newest
-   * of the listed cells is copied.
+   * One pass is enough. Each replica's digest is taken after the session's start, so it shows at
+   * least the cells that the replica had then. Either all replicas hash the same cell of a key, or
+   * the key is listed, and the newest of the listed cells is copied.
    */
   private async copyByPages(works: readonly Work[]): Promise<void> {
     for (const isFull of [false, true]) {
@@ -153,7 +151,7 @@ export class RepairSession {
     return this.context.unblocked(works)
   }
 
-  /** @returns the partitions that are not blocked. */
+  /** Step 1. @returns the partitions that are not blocked. */
   private async begin(works: readonly Work[]): Promise<Work[]> {
     const { epoch, complete, cutoffMs, paged, isMove = false } = this.context.plan
     invariant(!(isMove && complete), 'no repair cutoff rises while a partition moves')

@@ -11,24 +11,25 @@ const FILLING = 8
 const KEYSPACES_SUFFIX = '-keyspaces'
 
 /**
- * A node's record of the agreement of replicas on each partition, stored in one record file
- * (`repair`):
+ * This node's durable repair state for each partition. The *proven limit* is the stamp up to which
+ * the partition's replicas are known to agree (`proof-rule.ts`). The record file `repair` holds:
  *
  *   0  u32  number of rows, then for each partition with anything to record:
  *      u32  partition
  *      u48  repair cutoff, u48 proven limit, in milliseconds of stamps
  *      u48  when all replicas were last found equal, by the wall clock of the leader
  *      u8   bits: 1, dirty: data is known to be missing on some replica
- *                 2, joined: this node has emptied its replica, and accepts writes since
- *                 4, full: its next comparison must be full. Releases up to 0.3.0 ignore this bit
- *                 8, filling: the field before holds no time, but the version of the row under
- *                    which this node has joined. Only rows with a scheme have it
+ *                 2, joined: this node has emptied its replica, and now accepts writes
+ *                 4, full: the next comparison must be full. Releases up to 0.3.0 ignore this bit
+ *                 8, filling: the previous field holds no time, but the partition's version in the
+ *                    cluster map when this node joined. Only with datacenters
  *
- * Keyspaces other than 0 have their rows in a second record, `repair-keyspaces`. It may be 63 times
- * as large, and is written only when they change.
+ * Keyspaces other than 0 have their rows in a second file, `repair-keyspaces`. That file may be 63
+ * times as large, and is written only when its rows change. Each keyspace has a *block* of
+ * consecutive partition numbers.
  */
 export class RepairState {
-  /** By partition; 0: never. */
+  /** When each partition's replicas were last found equal, by the wall clock; 0: never. */
   verifiedMs: Float64Array
   readonly unproven = new UnprovenPartitions()
   /** Rises whenever a partition is marked as dirty. */
@@ -36,9 +37,8 @@ export class RepairState {
   /** `CellStore.settled`, once there is a store. */
   settled: () => Promise<void> = async () => {}
   private flags: Uint8Array
-  /** The partitions that were doubted after their last comparison began. */
+  /** The partitions that `doubtProofs` has marked since their last comparison began. */
   private readonly doubted = new Set<number>()
-  /** See `fillVersionOf`. */
   private readonly fillVersions = new Map<number, number>()
   /** By block; undefined while a block has nothing to record. */
   private readonly rows: (RepairRows | undefined)[] = []
@@ -76,14 +76,14 @@ export class RepairState {
   /**
    * Returns the stamps up to which the store may purge tombstones, 16 bytes for each partition.
    * Only durable proofs count. Otherwise the store might purge a tombstone, and a crash would lose
-   * the proof that allowed it. A proof also waits until the cells that were accepted before it are
-   * visible: one of them may be a write-back of a deleted value, which its tombstone must still meet.
+   * the proof that allowed it. A proof also counts only once the cells that were accepted before it
+   * are visible: a read repair among them may carry a deleted value, which its tombstone must hide.
    */
   proofs(): Uint8Array {
     return Buffer.from(this.kept)
   }
 
-  /** Whether `proofs` has any. */
+  /** Whether any partition has a durable proof. */
   get hasProofs(): boolean {
     const { kept } = this
     for (let at = 0; at < kept.length; at += STAMP_BYTES) if (stampMs(kept, at) > 0) return true
@@ -95,7 +95,7 @@ export class RepairState {
     return this.rows.slice(1).flatMap((rows) => rows?.usedPartitions() ?? [])
   }
 
-  /** Like `RepairCutoffs.cover`, for all that is recorded. */
+  /** Grows `cutoffs` and this state to at least `count` partitions. */
   cover(count: number): void {
     this.cutoffs.cover(count)
     const { partitions } = this.cutoffs
@@ -133,7 +133,6 @@ export class RepairState {
     if (partition >= this.cutoffs.blockSize) this.unproven.add(partition)
   }
 
-  /** Records that the replicas have been compared. */
   markClean(partition: number): void {
     this.setFlags(partition, this.flags[partition]! & ~DIRTY)
   }
@@ -143,7 +142,7 @@ export class RepairState {
     this.cutoffs.noteChange(partition)
   }
 
-  /** Whether this node may lack cells that are proven, so that only a full comparison will do. */
+  /** Whether this node may lack proven cells, so that the next comparison must read all cells. */
   isFullDue(partition: number): boolean {
     return (this.flags[partition]! & FULL_DUE) !== 0 || this.cutoffs.provenOf(partition) === 0
   }
@@ -153,7 +152,7 @@ export class RepairState {
     this.setFlags(partition, this.flags[partition]! | FULL_DUE)
   }
 
-  /** Like `markFullDue`, for all proofs. Comparisons that have already begun do not count. */
+  /** Calls `markFullDue` for all proven partitions. Running comparisons do not clear the mark. */
   doubtProofs(): void {
     for (let partition = 0; partition < this.cutoffs.partitions; partition += 1) {
       if (this.cutoffs.provenOf(partition) === 0) continue
@@ -168,23 +167,24 @@ export class RepairState {
   }
 
   /**
-   * Whether this node has joined the partition's replicas: it has emptied its own, has taken over
-   * their repair cutoff, and accepts writes. It must not empty its replica again, because its
-   * acknowledgements may have counted.
+   * Whether this node has joined the partition's replicas: it has deleted its old data of the
+   * partition, has adopted their repair cutoff, and accepts writes. It must not delete the data
+   * again, because its acknowledgements may have counted towards a quorum.
    */
   hasJoined(partition: number): boolean {
     return (this.flags[partition]! & JOINED) !== 0
   }
 
-  /** The `fillVersion` of `join`, until the replicas are first found equal. */
+  /** The `fillVersion` that was passed to `join`; undefined once the replicas were found equal. */
   fillVersionOf(partition: number): number | undefined {
     return this.fillVersions.get(partition)
   }
 
   /**
    * @param repairCutoffMs The repair cutoff of another replica. That repair cutoff does not rise
-   *   again until this node is a replica too.
-   * @param fillVersion The row's version, if the copy alone may make this node a holder.
+   * again until this node is a replica too.
+   * @param fillVersion The partition's version in the cluster map, if copying alone, without a
+   * comparison, may make this node a holder.
    */
   join(partition: number, repairCutoffMs: number, fillVersion?: number): void {
     if (fillVersion !== undefined) this.fillVersions.set(partition, fillVersion)
@@ -192,7 +192,7 @@ export class RepairState {
     this.setFlags(partition, JOINED)
   }
 
-  /** Forgets all agreements, because this node deletes its data of the partition. */
+  /** Forgets the partition's repair state, because this node deletes its data of the partition. */
   leave(partition: number): void {
     this.cutoffs.forget(partition)
     this.fillVersions.delete(partition)
@@ -200,9 +200,7 @@ export class RepairState {
     this.flags[partition] = 0
   }
 
-  /**
-   * Records that all replicas were found equal up to `cutoffMs`. @returns whether the proof is new.
-   */
+  /** Records that all replicas agree up to `cutoffMs`. @returns whether the proof has advanced. */
   verify(partition: number, cutoffMs: number, wallMs: number, isFull = true): boolean {
     this.verifiedMs[partition] = wallMs
     this.fillVersions.delete(partition)
@@ -260,7 +258,7 @@ export class RepairState {
     )
   }
 
-  /** @param proofs Those of these partitions, which lie in keyspaces other than 0. */
+  /** Stores in `kept` the durable proofs of partitions in keyspaces other than 0. */
   private keepLater(partitions: readonly number[], proofs: Buffer): void {
     const bytes = this.cutoffs.partitions * STAMP_BYTES
     if (this.kept.length < bytes) this.kept = Buffer.concat([this.kept], bytes)
@@ -340,18 +338,18 @@ export const COUNT_BYTES = 4
 const FIELDS = 3
 
 /**
- * The rows of the record that `RepairState` stores, encoded as last written. The record is written
- * after each comparison, in which few of the thousands of partitions take part. So only rows that
+ * The encoded rows of one keyspace in the file of `RepairState`. The file is written after each
+ * comparison, but few of the thousands of partitions take part in a comparison. So only rows that
  * have changed are encoded again.
  */
 export class RepairRows {
   private readonly bytes: Buffer
   private readonly fields: Float64Array
   private readonly flags: Uint8Array
-  /** 1 for each row that contains anything. A further 0 ends the last run. */
+  /** 1 for each row that is not blank. An extra 0 at the end terminates the last run of rows. */
   private readonly used: Buffer
 
-  /** @param first The first of these partitions. */
+  /** @param first The number of the partition in row 0. */
   constructor(
     partitions: number,
     private readonly first = 0,

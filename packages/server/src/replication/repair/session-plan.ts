@@ -16,7 +16,7 @@ export interface SessionPlan {
   /** All replicas of all partitions take part. Only then can anything be proven. */
   readonly complete: boolean
   readonly cutoffMs: number
-  /** See `DigestRequest`. */
+  /** The time at which expiry is judged: see `DigestRequest`. */
   readonly judgedMs?: number | undefined
   /**
    * A node is becoming a replica of these partitions. Everything that one participant has is copied
@@ -27,8 +27,8 @@ export interface SessionPlan {
    */
   readonly isMove?: boolean
   /**
-   * Present from `FeatureLevel.partialRepair` on: digests come in pages, and are partial unless a
-   * replica needs a full comparison, or `isFullDue` says so.
+   * Present from `FeatureLevel.partialRepair` on. Digests then come in pages, and skip the proven
+   * cells unless a replica needs a full comparison, or `isFullDue` says so.
    */
   readonly paged?: { isFullDue(partition: number, provenMs: number): boolean } | undefined
   /** Present in a cluster with datacenters. It needs `paged`. */
@@ -38,19 +38,18 @@ export interface SessionPlan {
 /** How cells travel between replicas in different datacenters: see `cell-relay.ts`. */
 export interface Relays {
   siteOf(participant: Participant): string | undefined
-  /** Whether the replica takes part in rounds. */
+  /** Whether the replica is in a home datacenter, and so takes part in Paxos rounds. */
   isInHome(partition: number, participant: Participant): boolean
-  /** Whether the replica is in the home, or in a datacenter that begins to count. */
+  /** Whether the replica gets cells that are salvaged from a damaged one: see `salvage.ts`. */
   isHeir(partition: number, participant: Participant): boolean
   send(from: Participant, to: readonly Participant[], call: RepairFetch): Promise<RepairSent>
 }
 
-/** The result for one partition. */
 export interface PartitionOutcome {
   readonly partition: number
   /**
-   * 'verified': all replicas were found equal, and it is proven. 'compared': the replicas that took
-   * part are equal.
+   * 'verified': all replicas were found equal, and the partition is proven. 'compared': the
+   * replicas that took part are equal. 'blocked': the comparison failed, as `blockers` explain.
    */
   readonly state: 'verified' | 'compared' | 'blocked'
   readonly blockers: readonly Blocker[]
@@ -66,7 +65,7 @@ export interface SessionWatch {
   onOvertaken?(keys: number): void
   /** This many versions of keys were hashed, or compared one by one. */
   onCompared?(keys: number): void
-  /** Called between pages of digests. @returns whether the session may go on, when it may. */
+  /** Called between pages of digests; may delay the session. @returns false to stop it. */
   mayContinue?(): Promise<boolean>
   /** Whether a simulation loses the message that a partition is proven. */
   losesCommit?(): boolean

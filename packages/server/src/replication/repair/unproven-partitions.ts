@@ -1,20 +1,19 @@
-/** A partition of a keyspace that may need a comparison. */
 export interface Unproven {
-  /** The time of the newest stamp that has arrived. A proof up to it ends the need. */
+  /** The time of the newest stamp that has arrived. A proof up to this time removes the entry. */
   newestMs: number
-  /** When anti-entropy first saw the need, by the wall clock; 0 until then. */
+  /** When anti-entropy first saw this entry, by the wall clock; 0 until then. */
   sinceMs: number
-  /** The seat of the leader that was last reminded of it, and when, by the wall clock. */
+  /** The repair leader that was last reminded of the partition, and when, by the wall clock. */
   reminded?: { readonly leader: number; readonly atMs: number }
 }
 
 /**
- * The partitions of keyspaces other than 0 in which this replica may have cells that are not
- * proven. Only these are compared, so a keyspace costs no repair while it is not written.
+ * The partitions of keyspaces other than 0 in which this replica may have cells that repair has not
+ * proven. Only these partitions are compared, so a keyspace without writes costs no repair.
  *
- * Replicas that differ are still found: a cell that one of them lacks is unproven at the others,
- * which remind the leader. The set is only in memory. After a start, it has all partitions with
- * cells.
+ * Differences are still found: a cell that one replica lacks is unproven at the other replicas,
+ * which remind the partition's repair leader. The set is only in memory. After a start, it holds
+ * all partitions with cells.
  */
 export class UnprovenPartitions {
   readonly entries = new Map<number, Unproven>()

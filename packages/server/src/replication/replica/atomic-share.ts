@@ -7,22 +7,22 @@ const SHARE = 3 / 4
 const LARGE_BYTES = 4 * 1024
 
 /**
- * Keeps space in the store for plain writes. A refused round tries again much sooner than a plain
- * write does, so rounds with large cells would take all the space that becomes free.
+ * Limits the store's buffer space that large cells of atomic operations take. A refused Paxos round
+ * retries much sooner than a plain write, so rounds would otherwise take all freed space.
  */
 export class AtomicShare {
   private bytes = 0
 
   constructor(private readonly pendingBytesMax: number) {}
 
-  /** How many bytes of the share a cell takes. */
+  /** How many bytes a cell counts against the share: 0 unless it is large and atomic. */
   static bytesOf(mode: WriteMode, cell: Buffer, at: number): number {
     if (mode !== WriteMode.write || !isSerial(cell, at)) return 0
     const size = cellSize(cell, at)
     return size < LARGE_BYTES ? 0 : size
   }
 
-  /** Cells that are alone in the share always fit. */
+  /** Whether the share has space. An empty share takes any size. */
   fits(bytes: number): boolean {
     return bytes === 0 || this.bytes === 0 || this.bytes + bytes <= this.pendingBytesMax * SHARE
   }

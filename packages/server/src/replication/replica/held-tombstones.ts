@@ -10,11 +10,11 @@ import { activeHolds } from '../../cluster/members/backups/tombstone-holds'
 
 const LAST_TAG = Buffer.alloc(STAMP_TAG_BYTES, 0xff)
 
-/** Limits the proofs by which a store purges, so that increments of backups find the tombstones. */
+/** Keeps the store from purging the tombstones that the next incremental backup must find. */
 export class HeldTombstones {
   /**
-   * Tombstones with later stamps stay. Undefined while a starting node has not read its map, which
-   * may have a hold.
+   * Tombstones with later stamps are kept. Undefined until a starting node has read its cluster
+   * map, which may contain a hold on tombstones.
    */
   private limitMs: number | undefined
 
@@ -29,7 +29,7 @@ export class HeldTombstones {
     return (this.limitMs ?? 0) === 0
   }
 
-  /** @param proofs As `TombstoneProof` returns them. They are changed in place. */
+  /** Lowers each partition's purge limit in `proofs` to at most `limitMs`, in place. */
   limit(proofs: Uint8Array): Uint8Array | 'none' {
     const { limitMs = 0 } = this
     if (limitMs === 0) return 'none'

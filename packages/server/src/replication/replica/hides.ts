@@ -6,7 +6,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 
-/** Whether `cell`, an atomic one, has a higher stamp than a plain one, and an older value. */
+/** Whether the atomic `cell` has a higher stamp than the plain `held`, but an older value. */
 export function hides(cell: Buffer, at: number, held: Buffer, heldAt: number): boolean {
   if (isSerial(held, heldAt)) return false
   if (compareStamps(held, heldAt + CELL_STAMP_AT, cell, at + CELL_STAMP_AT) >= 0) return false

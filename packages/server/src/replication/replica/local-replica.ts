@@ -22,7 +22,7 @@ import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
 
 /** Observes writes for the watches in `watch/`. */
 export interface WriteObserver {
-  /** Read before each write. */
+  /** Whether any watch exists. Checked before each write. */
   readonly isWatched: boolean
   /** @returns the sink that the store must call instead of `sink`. */
   noting(mode: WriteMode, cell: Buffer, at: number, sink: WriteSink, parent?: StampText): WriteSink
@@ -33,13 +33,13 @@ const UNWATCHED: WriteObserver = Object.freeze({
   noting: (_mode: WriteMode, _cell: Buffer, _at: number, sink: WriteSink) => sink,
 })
 
-/** Keeps out atomic cells that would hide a plain one: see `paxos/home/plain-guard.ts`. */
+/** Refuses atomic cells that would undo a newer plain write: see `paxos/home/plain-guard.ts`. */
 export interface CellGuard {
-  /** Whether this node's datacenter acknowledges writes of a partition without the home. */
+  /** Whether this datacenter acknowledges the partition's writes without the home datacenters. */
   covers(partition: number): boolean
-  /** Gets every cell before the store does. 'unknown' if the key cannot be read in this turn. */
+  /** Called for every cell before it is stored. 'unknown' if the key cannot be read immediately. */
   judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown'
-  /** Reads the key first. The verdict holds only during the call of `onVerdict`. */
+  /** Like `judge`, but waits for the read. The verdict holds only while `onVerdict` runs. */
   judgeLater(
     cell: Buffer,
     partition: number,
@@ -48,7 +48,7 @@ export interface CellGuard {
   ): void
 }
 
-/** A refusal that has come too late to be the result of `LocalReplica.write`. */
+/** A refusal that is reported to the sink, because `LocalReplica.write` has already returned. */
 class LateRefusal extends CassioError {
   constructor(readonly outcome: ReplicaOutcome) {
     super('CASSIO_OVERLOADED', 'the replica cannot take the cell now')
@@ -57,7 +57,7 @@ class LateRefusal extends CassioError {
 
 /** Guards the partitions of keyspaces other than 0. */
 export interface KeyspaceCells {
-  /** @returns why a cell is refused: its block belongs to another keyspace, or is not ready. */
+  /** @returns why a cell is refused: its partition belongs to another keyspace, or is not ready. */
   refusalOf(cell: Buffer, at: number, partition: number): ReplicaOutcome | undefined
   /** Called with each cell that is passed to the store. */
   onCell(cell: Buffer, at: number, partition: number): void
@@ -68,7 +68,6 @@ const NO_KEYSPACES: KeyspaceCells = Object.freeze({
   onCell: () => {},
 })
 
-/** A cell, and the partition and hash of its key. */
 export interface PlacedCell {
   readonly cell: Buffer
   readonly partition: number
@@ -76,9 +75,12 @@ export interface PlacedCell {
 }
 
 /**
- * All cells enter this node's store through this class, wherever they come from. It refuses a cell
- * if its partition is closed or belongs to another keyspace, if the repair cutoff is above it, or
- * if a promise keeps it out.
+ * This node's replica. All cells enter the store through this class, wherever they come from. It
+ * refuses a cell if its partition is closed or belongs to another keyspace, if its stamp is not
+ * above the partition's repair cutoff (`repair-cutoffs.ts`), or if this node has promised a Paxos
+ * coordinator a later ballot for the key (`promises.ts`). Of the folder's other files,
+ * `replica-service.ts` serves the reads and writes of other nodes, and `page-reader.ts` their
+ * scans.
  */
 export class LocalReplica {
   /** Partitions that this node joins, and that are not ready for writes yet. */
@@ -88,9 +90,7 @@ export class LocalReplica {
   atomicShare: AtomicShare = new AtomicShare(Number.POSITIVE_INFINITY)
   /** Makes a promise durable. */
   keep: (promise: OpenPromise) => Promise<void> = async () => {}
-  /**
-   * The record of purges. Without it, every tombstone up to the repair cutoff may have been purged.
-   */
+  /** If absent, any tombstone up to the repair cutoff may have been purged. */
   purges: PurgeRecord | undefined
   /** Called with each cell that is passed to the store. The cell is valid during the call only. */
   onCell: (cell: Buffer, at: number, partition: number, hash: number) => void = () => {}
@@ -104,7 +104,6 @@ export class LocalReplica {
     readonly cutoffs: RepairCutoffs,
     private readonly counters: Counters,
     private readonly buggify: Ports['buggify'],
-    /** Records changes for watches. */
     private readonly journal: WriteObserver = UNWATCHED,
     readonly promises = new Promises(),
   ) {}
@@ -228,7 +227,7 @@ export class LocalReplica {
     const { promises } = this
     const promise = promises.size > 0 ? promises.about(hash, cell, at) : undefined
     if (promise === undefined || this.guard?.covers(promise.partition) !== true) return promise
-    // No round counts on this replica. A lock that came with a cell must not stop local writes.
+    // No Paxos round uses this replica. A lock that came with a cell must not stop local writes.
     promises.lift(promise)
     return undefined
   }
@@ -299,12 +298,12 @@ export class LocalReplica {
     )
   }
 
-  /** If this replica has no cell of a key, operations up to this time may have been forgotten. */
+  /** Up to this time, the key's cells may have been purged with the operations that they list. */
   forgottenMs(partition: number, hash: number): number {
     return this.purges?.forgottenMs(partition, hash) ?? this.cutoffs.cutoffOf(partition)
   }
 
-  /** Writes the stamp that a cell must exceed after it was refused as `belowRepairCutoff` or `promised`. */
+  /** Writes to `target` the stamp that a cell must exceed after the refusal `outcome`. */
   writeLimit(outcome: ReplicaOutcome, partition: number, target: Buffer, at: number): void {
     if (outcome === ReplicaOutcome.promised) {
       invariant(this.keptOut !== undefined, 'a promise has just refused a cell')
@@ -313,8 +312,8 @@ export class LocalReplica {
   }
 
   /**
-   * The cell locks its key: plain writes are refused from now on. If the store has a newer cell,
-   * the lock ends again.
+   * Records that the cell locks its key, so that plain writes are refused from now on. The returned
+   * sink removes the lock again if the store turns out to have a newer cell.
    */
   private locking(
     promise: OpenPromise | undefined,
@@ -340,9 +339,9 @@ export class LocalReplica {
           sink.onWritten(token, newest, newestAt)
           return
         }
-        // No coordinator has asked for a promise before the cell came, so the lock must be made
-        // durable now. After a restart the last record of a key counts, so this one must not be
-        // older than a promise that was made meanwhile.
+        // No coordinator asked for a promise before the cell came, so the lock must be made durable
+        // now. After a restart the key's last record in the promise log counts, so the record
+        // written here must not be older than a promise that was made meanwhile.
         this.keep(this.promises.of(hash, locked.key) ?? locked).then(
           () => sink.onWritten(token, undefined, 0),
           (error) => sink.onWriteFailed(token, error),
@@ -352,9 +351,7 @@ export class LocalReplica {
     }
   }
 
-  /**
-   * Lifts the promise once the cell is written. From then on the cell itself keeps out older ones.
-   */
+  /** Returns a sink that lifts the promise once the cell, which supersedes it, is written. */
   private lifting(promise: OpenPromise, sink: WriteSink): WriteSink {
     return {
       onWritten: (token, newest, newestAt) => {

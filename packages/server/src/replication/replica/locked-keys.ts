@@ -2,7 +2,7 @@ import { isLocked } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 import type { OpenPromise, Promises } from './promises'
 
-/** Locks keys again after a restart. Every key that a transaction had locked also has a promise. */
+/** Restores transactions' locks after a restart. Each locked key has a promise in the log. */
 export async function restoreLocks(store: CellStore, promises: Promises): Promise<void> {
   const restore = (promise: OpenPromise): Promise<void> =>
     new Promise((resolve) => {

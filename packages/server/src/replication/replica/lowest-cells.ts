@@ -7,7 +7,7 @@ import { compareCellKeys } from '@cassiopeia/storage'
  */
 const SLACK_CELLS = 64
 const SLACK = 1.25
-/** The cells are sorted and cut when there are this many times as many as wanted. */
+/** The cells are sorted and pruned when there are this many times as many as wanted. */
 const GATHER = 2
 
 /**

@@ -29,8 +29,8 @@ export function pageBytesOf(ports: Pick<Ports, 'tuning'>): number {
 
 /**
  * One replica's part of a scan: its cells of the given partitions, in order, until the page is
- * full. Tombstones and expired cells are included, because another replica may still hold what they
- * cover.
+ * full. Tombstones and expired cells are included, because another replica may still hold the older
+ * values that they hide.
  */
 export async function readPage(
   store: CellStore,
@@ -46,7 +46,7 @@ export async function readPage(
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
   await store.scanRange(wanted, (cell, at, partition) => {
     const isTooLarge = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax
-    // A single cell may have any size.
+    // The first cell is always returned, whatever its size.
     if (cells.count > 0 && isTooLarge) {
       until = { partition: last, afterKey: lastKeyOf(cells) }
       return Visit.stop
@@ -143,7 +143,7 @@ export function parsePageParams(params: unknown): PageParams {
   return page as PageParams
 }
 
-/** The keys that a scan skips. Its prefix names its keyspace. */
+/** The hidden keys that a scan skips. The scan's prefix determines their keyspace. */
 function hiddenFrom(bounds: KeyBounds): ReturnType<typeof hiddenKeysOf> | undefined {
   if (wantsHiddenKeys(bounds)) return undefined
   return hiddenKeysOf(bounds.prefix === undefined ? 0 : keyspaceIdOfKey(bounds.prefix))

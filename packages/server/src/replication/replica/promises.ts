@@ -10,14 +10,14 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * While a promise is open, this node refuses cells of the key that are older than the ballot. It
- * also refuses cells with the ballot's time from other nodes.
+ * A Paxos promise. While it is open, this node refuses cells of the key that are older than the
+ * ballot. It also refuses stamps that have the ballot's time but were made by another node.
  */
 export interface OpenPromise {
   readonly partition: number
   readonly hash: number
   readonly key: Buffer
-  /** 16 bytes. */
+  /** A stamp: 16 bytes. */
   readonly ballot: Buffer
   /** When the promise was made, by the monotonic clock. */
   readonly madeMs: number

@@ -12,35 +12,35 @@ import {
 import { copiedInto, type RepairCutoffs } from './repair-cutoffs'
 
 /**
- * Records up to which time a replica may have purged a key of which it has no cell.
+ * Records up to which time this replica may have purged the tombstones of a key.
  *
- * An operation that is repeated must not run if the cell that lists it may have been purged. A
- * decided cell was on a majority. So if a later majority has no cell of the key, one of these holds
- * for one of its replicas:
+ * A key's cell lists its recent atomic operations, so that a retry is not applied twice. So a retry
+ * must not run if that cell may have been purged. A decided cell was on a majority. If a later
+ * majority has no cell of the key, then for some replica of that majority, one of these holds:
  *
  * - It has purged a tombstone of the key that was at least as new as the decided cell.
  * - It has joined after the others had proven such a tombstone. The repair cutoff that it took over
  *   is then at least as new.
  *
- * Purges and joins are noted here, durably, before they take effect. Earlier releases purge without
- * a note, so the file counts only if the node's last run has written it. Otherwise everything up to
- * the repair cutoffs may be forgotten.
+ * Purges and joins are recorded here, durably, before they take effect. Earlier releases purge
+ * without a record, so the file counts only if the node's last run has written it. Otherwise
+ * everything up to the repair cutoffs may have been purged.
  *
- * Rejected: the repair cutoff alone. It passes every key after a comparison, so a write of a new
- * key that was repeated for ten seconds could never succeed.
+ * Rejected: using the repair cutoff alone. It rises for every key with each comparison, so a write
+ * of a new key that was retried for ten seconds could never succeed.
  *
  * The record file `purged`:
  *
  *   0  u48  the node's generation
  *   6       for each time that is not 0: u32 index, u48 milliseconds of stamps. The indexes below
- *           `PURGE_SLOTS` are those of `PurgeTimes`; then follows one for each partition.
+ *           `PURGE_SLOTS` are slots of `PurgeTimes`; then follows one index for each partition.
  */
 const GENERATION_BYTES = 6
 const ROW_BYTES = 4 + 6
 
 export class PurgeRecord {
   private readonly byKey = new PurgeTimes()
-  /** Up to these times it is unknown which keys were purged. It grows when a time is set. */
+  /** By partition: up to this time any key may have been purged. The array grows on demand. */
   private byPartition = new Float64Array(0)
   private saved: Promise<void> = Promise.resolve()
 
@@ -52,9 +52,8 @@ export class PurgeRecord {
   ) {}
 
   /**
-   * Reads the file. One that cannot be read counts as missing. Call `save` once the generation is
-   * durable.
-   * @param cutoffs As they were stored.
+   * Reads the file. An unreadable file counts as missing. Call `save` once `generation` is durable.
+   * @param cutoffs The repair cutoffs as they were read from disk.
    */
   static async open(
     disk: Disk,
@@ -85,10 +84,7 @@ export class PurgeRecord {
     return this.save()
   }
 
-  /**
-   * This node takes over a partition with this repair cutoff. Call `save` before its replica
-   * counts.
-   */
+  /** Records the repair cutoff of a joined partition. Call `save` before the replica counts. */
   onJoined(partition: number, repairCutoffMs: number): void {
     const { blockSize, partitionsMax } = this.layout
     invariant(partition < partitionsMax, 'the partition exists')

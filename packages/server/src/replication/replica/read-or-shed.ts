@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 
-/** The one error of all shed reads: an overloaded node has no time for stack traces. */
+/** All shed reads share this error: an overloaded node has no time for stack traces. */
 export const BEHIND: CassioError = new CassioError(
   'CASSIO_OVERLOADED',
   'more reads wait for the disk than it can serve',
@@ -9,8 +9,8 @@ export const BEHIND: CassioError = new CassioError(
 
 /**
  * Reads a key for a client's request, like `CellStore.read`. While the disk is behind, a read that
- * needs it fails with CASSIO_OVERLOADED. Without that, its queue would grow without a bound: a
- * request that times out makes space for the next one, but its read stays in the queue.
+ * needs the disk fails with CASSIO_OVERLOADED. Otherwise the disk's queue would grow without bound:
+ * a request that times out makes space for the next request, but its read stays in the queue.
  */
 export function readOrShed(
   store: CellStore,

@@ -1,7 +1,8 @@
 import { MessageType, ReplicaRequest } from '@cassiopeia/protocol'
 
 /**
- * RELAY is a WRITE or a MUTATE with a trailer: u16 for each further seat, u8 their number, u8 the
+ * The format of RELAY, which brings a write to several replicas in another datacenter. It is a
+ * WRITE or a MUTATE with a trailer: the u16 seat of each further replica, u8 their count, u8 the
  * type of the request. The request comes first, so that the receiver serves it in place. Pure.
  * @see docs/internals/formats/wire.md
  */

@@ -9,13 +9,13 @@ import {
   writeStamp,
 } from '@cassiopeia/protocol'
 
-/** Makes a stamp higher than every other one with the same time. */
+/** The highest node tag. It makes a stamp higher than all others with the same time. */
 const LAST_TAG = Buffer.alloc(STAMP_TAG_BYTES, 0xff)
 
 /** How the repair cutoff treats a cell that arrives. */
 export const CutoffVerdict = Object.freeze({
   free: 0,
-  /** Refuse the cell: it is too old. The answer contains the stamp above which it must be. */
+  /** Refuse the cell: it is too old. The answer names the stamp that a retry must exceed. */
   refused: 1,
   /** Ignore the cell: all replicas have already agreed on everything this old. */
   proven: 2,
@@ -23,15 +23,15 @@ export const CutoffVerdict = Object.freeze({
 export type CutoffVerdict = (typeof CutoffVerdict)[keyof typeof CutoffVerdict]
 
 /**
- * The stamps up to which each partition accepts no more cells. There are two limits, in
- * milliseconds of stamps. Both only rise, and 0 means none:
+ * For each partition, the stamps up to which this replica accepts no more cells. There are two
+ * limits, both compared with a stamp's milliseconds. Both only rise, and 0 means none:
  *
- * - The **repair cutoff**: writes and hints up to it are refused. While replicas compare their
- *   cells up to a stamp, no cell this old can arrive unnoticed. Replicas may still copy such cells
- *   from each other.
- * - The **proven limit**: every replica has agreed on all cells up to it, and has a durable repair
- *   cutoff there. So tombstones up to it may be purged: what they cover exists nowhere, and cannot
- *   come back.
+ * - The **repair cutoff**: writes and hints up to it are refused. So while repair compares the
+ *   replicas' cells up to the cutoff, no cell this old can arrive unnoticed. Replicas may still
+ *   copy such cells from each other.
+ * - The **proven limit**: all replicas have agreed on all cells up to this limit, and each has a
+ *   durable repair cutoff there. So tombstones up to the limit may be purged: the values that they
+ *   hide exist nowhere, and cannot come back.
  *
  * The proven limit is never above the repair cutoff. Both apply to the present replicas of a
  * partition. A node that joins them takes over the repair cutoff, and learns the proven limit in
@@ -47,11 +47,11 @@ export class RepairCutoffs {
   highestMs = 0
   /** The partitions of keyspaces other than 0 whose limits have changed. `RepairState` clears it. */
   readonly changed = new Set<number>()
-  /** The partitions of one keyspace. */
+  /** The number of partitions in one keyspace, its *block*. */
   readonly blockSize: number
   private repairCutoffMs: Float64Array
   private provenMs: Float64Array
-  /** The result of `proofs`. */
+  /** `provenMs` as stamps, 16 bytes for each partition. */
   private proofStamps: Buffer
 
   /** @param partitionsMax The limit for `cover`. */
@@ -66,7 +66,7 @@ export class RepairCutoffs {
     this.provenMs = new Float64Array(partitions)
   }
 
-  /** Adds blocks until there are at least this many partitions. They never become fewer. */
+  /** Grows the arrays by whole blocks until they hold at least `count` partitions. */
   cover(count: number): void {
     if (count <= this.partitions) return
     invariant(count <= this.partitionsMax, 'the number of keyspaces is bounded')
@@ -130,7 +130,7 @@ export class RepairCutoffs {
 
   /**
    * Resets the proven limit when this node gives the partition up, or begins to join it. Otherwise
-   * it would refuse copies of cells that it lacks.
+   * the node would ignore copies of proven cells that it lacks.
    */
   forget(partition: number): void {
     this.noteChange(partition)
@@ -149,7 +149,7 @@ export class RepairCutoffs {
     if (partition >= this.blockSize) this.changed.add(partition)
   }
 
-  /** Returns the stamps up to which tombstones are proven, 16 bytes for each partition from 0. */
+  /** Returns the proven limits of the first `partitions` partitions, as stamps of 16 bytes. */
   proofs(partitions: number = this.partitions): Buffer {
     return Buffer.from(this.proofStamps.subarray(0, partitions * STAMP_BYTES))
   }
@@ -165,7 +165,7 @@ export class RepairCutoffs {
   }
 }
 
-/** Copies an array by partition to the beginning of a longer one, and returns that. */
+/** Copies `values` to the start of `longer`, and returns `longer`. */
 export function copiedInto<Values extends Uint8Array | Uint32Array | Float64Array>(
   longer: Values,
   values: Values,

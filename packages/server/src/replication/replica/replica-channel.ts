@@ -12,9 +12,8 @@ import type { Slice } from './slice'
 import { sliceBytes, writeSlice } from './slice-format'
 
 /**
- * A request to a replica. The peer returns `slot` and `sequence` with its answer, so that the
- * operation is found again. `row` names the version of the partition's replicas, and `deadlineMs`
- * limits the time.
+ * A request to a replica. The answer echoes `slot` and `sequence`, by which the coordinator finds
+ * its operation. `row.version` is the version of the partition's entry in the cluster map.
  */
 export interface ReplicaCall {
   readonly slot: number
@@ -94,7 +93,7 @@ export function sendWriteOperation(peer: PeerLink, write: WriteCall): boolean {
   return sendCell(peer, WriteMode.write, slot, sequence, row.version, lastMs, cell, cellAt)
 }
 
-/** In MUTATE, the partition comes before the cells. */
+/** The size of the partition number that precedes the cells in MUTATE. */
 export const PARTITION_BYTES = 4
 
 /**
@@ -117,7 +116,7 @@ export interface WriteBody {
   readonly type: RelayedType
   readonly mode: WriteMode
   readonly bytes: number
-  /** Called later if the link rests, so its source must not change. */
+  /** Writes the body. It runs later if the link must open first, so its source must not change. */
   write(target: Buffer, at: number): void
 }
 
@@ -149,7 +148,7 @@ export function sendSlice(peer: PeerLink, call: ReplicaCall, mode: number, slice
   return sendBody(peer, MessageType.SLICE, call, mode, sliceBytes(slice), write)
 }
 
-/** Sends a request whose rest of `bytes` is filled by `write`. @returns as `sendMutation`. */
+/** Sends a request whose body of `bytes` is filled by `write`. @returns as `sendMutation`. */
 export function sendBody(
   peer: PeerLink,
   type: number,
@@ -167,8 +166,9 @@ export function sendBody(
   return peer.hasBudgetFor(bytes) && peer.whenOpen(bytes, send)
 }
 
-// A resting link holds copies, because operations and their buffers are used again. These functions
-// are apart from the callers, whose variables a closure would move to the heap for every request.
+// A request that waits for an idle link to open needs a copy, because operations and their buffers
+// are reused. These are separate functions because a closure in a caller would move the caller's
+// variables to the heap for every request.
 
 function holdCell(peer: PeerLink, mode: WriteMode, call: ReplicaCall, cell: Buffer): boolean {
   const { slot, sequence, row, deadlineMs } = call

@@ -47,7 +47,7 @@ import { placeCells, storeMutation } from './store-mutation'
 export class ReplicaService implements WriteSink, ReadSink {
   private view: ClusterView | undefined
   private readonly early = new EarlyRequests()
-  /** The cluster map that held requests need has not arrived in time, so they are refused. */
+  /** Set while held requests are refused, because their cluster map has not arrived in time. */
   private hasGivenUp = false
   private isCatchingUp = false
   private readonly links: (Link | undefined)[] = []
@@ -67,7 +67,6 @@ export class ReplicaService implements WriteSink, ReadSink {
     private readonly sliceLimits: SliceLimits = sliceLimitsOf({}),
   ) {}
 
-  /** Uses this cluster map from now on. */
   setView(view: ClusterView): void {
     this.view = view
     this.early.release()
@@ -121,7 +120,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     readOrShed(this.store, buffer, keyAt, to, partition, hash, sink, token)
   }
 
-  /** MUTATE. The buffer is not used again, so the cells need no copies. */
+  /** Serves MUTATE. The link does not reuse the buffer of this message, so cells are not copied. */
   onMutateRequest(link: Link, buffer: Buffer, from: number, to: number): void {
     const partitionAt = from + ReplicaRequest.rest
     const cells = decodeCells(buffer, partitionAt + PARTITION_BYTES, to)
@@ -153,7 +152,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     if (outcome !== undefined) answer(outcome)
   }
 
-  /** SLICE. The buffer is not used again, so the keys need no copies. */
+  /** Serves SLICE. The link does not reuse the buffer of this message, so keys are not copied. */
   onSliceRequest(link: Link, buffer: Buffer, from: number, to: number): void {
     const slice = decodeSlice(buffer, from + ReplicaRequest.rest, to)
     if (slice === undefined || !this.exists(slice.partition)) {
@@ -232,8 +231,8 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   /**
-   * The repair cutoff or a promise has refused a cell. The answer contains the stamp that the cell
-   * must exceed.
+   * Answers a write that was not passed to the store. If the repair cutoff or a Paxos promise has
+   * refused the cell, the answer contains the stamp that a retry must exceed.
    */
   private answerUnwritten(token: number, partition: number, outcome: ReplicaOutcome): void {
     const carriesStamp =
@@ -244,10 +243,10 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   /**
-   * A promise has refused a hint. If the store has a newer version of the key, the hint would
-   * change nothing, and the answer is `dominated`. Otherwise the sender must repeat the hint.
-   * Without this rule, a key with continuous atomic operations would always have a promise, and its
-   * hints would block those of all other keys.
+   * Answers a hint that a Paxos promise has refused. If the store has a newer version of the key,
+   * the hint would change nothing, and the answer is `dominated`. Otherwise the sender must repeat
+   * the hint. Without this rule, the hints of a key with continuous atomic operations would be
+   * refused for ever, and would block the hints of all other keys.
    */
   private answerKeptOutHint(
     token: number,
@@ -350,7 +349,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     return token
   }
 
-  /** @returns where to write the other `bytes`; -1 if the connection has closed. */
+  /** Begins an answer. @returns the offset for its `bytes` of payload; -1 if the link is closed. */
   private answer(token: number, type: number, outcome: ReplicaOutcome, bytes: number): number {
     const link = this.links[token]
     invariant(link !== undefined, 'a request is answered once')

@@ -8,7 +8,7 @@ import { AnswerWriter, SLICE_BYTES_MAX } from './slice-format'
 /** How many keys of a slice may wait for the disk together. */
 const READS_MAX = 8
 
-/** An answer up to this size is sent even if its hash was asked for, which would cost more. */
+/** An answer up to this size is sent even if only its hash was asked for: hashing costs more. */
 const UNHASHED_BYTES_MAX = 2 * 1024
 
 export interface SliceLimits {
@@ -31,9 +31,9 @@ export interface SliceSink {
 }
 
 /**
- * Reads one replica's answer to a slice: the keys, then one range after the other, until the answer
- * is full. Each page is a snapshot, but the answer as a whole is not. The sink is called once:
- * before this returns if everything is in memory.
+ * Reads this replica's answer to a slice: first the keys, then one range after the other, until the
+ * answer is full. Each range's page is a snapshot, but the answer as a whole is not. The sink is
+ * called once, and synchronously if all cells are in memory.
  *
  * @param bytesMax The most bytes of the answer, unless its first cell is larger.
  */
@@ -58,7 +58,7 @@ class SliceReader implements ReadSink, RangeSink {
     private readonly sink: SliceSink,
   ) {}
 
-  /** Begins all reads that may begin now. A loop, because the store often answers immediately. */
+  /** Starts all reads that may start now. Loops because the store often answers synchronously. */
   proceed(): void {
     if (this.isProceeding) return
     const { answer } = this

@@ -20,14 +20,14 @@ export interface Slice {
 /** The first cells of a range, in its direction, with tombstones. */
 export interface SlicePage {
   readonly cells: readonly Buffer[]
-  /** Otherwise the page has at least one cell, and the range goes on after its last one. */
+  /** If false, the page has at least one cell, and the range continues after its last cell. */
   readonly isComplete: boolean
 }
 
 /**
- * The newest cells that the replicas of a level have. The caller owns the buffers. An answer has a
- * limited size, so it may cover only the first keys and ranges, but at least one of them. Ranges
- * follow only when all keys are covered.
+ * The newest cells among the replicas that the consistency level requires. The caller owns the
+ * buffers. An answer has a limited size, so it may cover only the first keys and ranges, but at
+ * least one of them. Ranges follow only when all keys are covered.
  */
 export interface SliceAnswer {
   /** Each key's cell, which may be a tombstone; undefined if it has none. */
@@ -35,23 +35,25 @@ export interface SliceAnswer {
   readonly pages: readonly SlicePage[]
 }
 
-/** A mutation has at most this many bytes of cells, unless it is a single cell. */
+/** The most bytes of cells in a mutation (see `mutate`), unless it is a single cell. */
 export const MUTATION_BYTES_MAX: number = 1024 * 1024
 
 /** The coordinator's operations on several cells of one partition. */
 export interface PartitionAccess {
   /**
-   * The keys must not change any more. Cells of SERIAL operations are returned as they are stored,
-   * and may never have been decided on: read such keys atomically.
+   * Reads a slice. The caller must not modify the key buffers afterwards. Cells of SERIAL
+   * operations are returned as they are stored, and may never have been decided: read such keys
+   * atomically.
    * @throws CassioError like all reads.
    */
   slice(slice: Slice, level: ConsistencyCode, deadlineMs: number): Promise<SliceAnswer>
   /**
    * Writes plain cells under the stamps that they have. Each replica stores all of them or none. A
-   * replica that has a newer cell of a key counts as if it had stored this one. The cells must not
-   * change any more. Hints and repair copy single cells, so readers may still find only some.
+   * newer cell of the same key on a replica counts as stored. The caller must not modify the
+   * buffers afterwards. Hints and repair copy single cells, so readers may still find only some of
+   * the cells.
    * @throws CassioError CASSIO_STAMP_OLD if repair cutoffs keep the level from being met; otherwise
-   *   like all writes.
+   * like all writes.
    */
   mutate(
     partition: number,

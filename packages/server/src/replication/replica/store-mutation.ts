@@ -14,14 +14,16 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import { type LocalReplica, type PlacedCell, writeRefusal } from './local-replica'
 
-/** The parts of a node that store a mutation. */
 export interface MutationStore {
   readonly store: Pick<CellStore, 'group'>
   readonly local: LocalReplica
   readonly stamper: Stamper
 }
 
-/** @returns undefined unless there are cells, and all are plain ones of this partition. */
+/**
+ * Pairs each cell with its partition and the hash of its key.
+ * @returns undefined if there are no cells, or if a cell is atomic or of another partition.
+ */
 export function placeCells(
   cells: readonly Buffer[],
   partition: number,

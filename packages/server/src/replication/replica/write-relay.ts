@@ -16,11 +16,11 @@ import { readTrailer, SEAT_BYTES, trailerBytes } from './relay-format'
 import { sendBody } from './replica-channel'
 import type { ReplicaService } from './replica-service'
 
-/** The slot of forwarded requests: above those of operations, and below those of hints. */
+/** `ReplicaCall.slot` of forwarded requests: above operations' slots, and below those of hints. */
 const FORWARD_SLOT = 2 ** 30
 /** The most forwarded requests without an answer. Further ones are answered as `lost`. */
 const FORWARDS_MAX = 65_536
-/** How often requests are forgotten whose coordinators no longer wait. */
+/** How often forwarded requests are dropped if their coordinators no longer wait. */
 const SWEEP_INTERVAL_MS = 1_000
 
 /** A forwarded request, and where its answer goes. */
@@ -33,22 +33,23 @@ interface Forward {
 }
 
 /**
- * Receives the writes of other datacenters, which cross the long link only once:
+ * Passes on writes from other datacenters, so that each write crosses the long link only once:
  *
- * 1. The coordinator sends RELAY to one replica here, with the seats of the others.
- * 2. That receiver forwards the request to each of them, and then serves it like any other. Its own
- *    answer is an ordinary WRITE_ACK.
- * 3. It returns each other answer as RELAY_ACK, with the seat of the replica that gave it. If it
- *    cannot reach a replica, or loses its connection, the outcome is `lost`.
+ * 1. The coordinator sends RELAY to one replica here, the receiver, with the seats (member numbers)
+ *    of the other replicas in this datacenter.
+ * 2. The receiver forwards the request to each of them, and then serves it like any other write.
+ *    Its own answer is an ordinary WRITE_ACK.
+ * 3. The receiver returns each other answer as RELAY_ACK, with the seat of the replica that gave
+ *    it. If it cannot reach a replica, or loses its connection, the outcome is `lost`.
  *
- * The receiver decides nothing and keeps nothing durable: each replica checks the row's version
- * itself, and the coordinator keeps the hints. So the receiver may die at any point.
+ * The receiver decides nothing and keeps nothing durable: each replica checks the partition's
+ * version itself, and the coordinator keeps the hints. So the receiver may die at any point.
  *
  * Rejected: one answer for the whole datacenter. It would wait for the slowest replica there.
  */
 export class WriteRelay {
   private view: ClusterView | undefined
-  /** By the sequence under which they were forwarded. */
+  /** By the sequence number of the forwarded request. */
   private readonly forwards = new Map<number, Forward>()
   private lastSequence = 0
   private sweptMs = 0
@@ -62,7 +63,7 @@ export class WriteRelay {
     this.view = view
   }
 
-  /** Handles RELAY. The buffer is not used again. */
+  /** Handles RELAY. The link does not reuse the buffer of this message. */
   onRequest(link: Link, buffer: Buffer, from: number, to: number): void {
     const trailer = readTrailer(buffer, from, to)
     if (trailer === undefined) {
@@ -77,7 +78,7 @@ export class WriteRelay {
     else this.replica.onMutateRequest(link, request, 0, request.length)
   }
 
-  /** Handles a WRITE_ACK that no operation has taken, from the peer with this seat. */
+  /** Handles a WRITE_ACK from the peer at `seat` that belongs to none of this node's operations. */
   onWriteAck(seat: number, buffer: Buffer, from: number, to: number): void {
     if (to - from < ReplicaAnswer.rest) return
     if (readUint32(buffer, from + ReplicaAnswer.slot) !== FORWARD_SLOT) return

@@ -4,12 +4,12 @@ import type { MovingRow } from '../../cluster/members/rebalance/row-moves'
 import type { Row } from '../../cluster/topology/cluster-view'
 
 /**
- * Chooses the nodes that compare a row before its next holders count:
+ * Chooses the nodes that compare a moving partition before its next holders count for quorums:
  *
- * - enough for the rule of `Handover`: they have every acknowledged write, and a majority of each
- *   next group will have these writes afterwards;
+ * - enough replicas for the rule of `Handover`: together they have every acknowledged write, and a
+ *   majority of each next group of replicas will have these writes afterwards;
  * - the leaving node, because writes at ONE may be on that node alone;
- * - the live replicas of a datacenter that begins or ends to count.
+ * - the live replicas of a datacenter that begins or ceases to count for consistency levels.
  *
  * @param own The node that leads the comparison.
  * @param isUsable Whether a holder can take part.

@@ -10,19 +10,16 @@ import type { RepairService } from '../repair/repair-service'
 import type { RepairState } from '../repair/repair-state'
 import type { LocalReplica } from '../replica/local-replica'
 
-/** The parts of the node that a `Mover` needs. */
 export interface MoverPorts {
   readonly store: CellStore
   readonly local: LocalReplica
   readonly state: RepairState
   readonly calls: PeerCalls
-  /**
-   * This node's own replicas in a comparison. They refuse calls that a newer cluster map forbids.
-   */
+  /** This node as a participant of a comparison. It refuses calls that a newer map forbids. */
   readonly own: Participant
   /**
-   * Writes well-formed cells of a partition, back to back, to this node. The caller has checked
-   * that the row has not changed.
+   * Stores a partition's well-formed cells, packed in one buffer, on this node. The caller has
+   * checked that the partition's replicas have not changed.
    */
   readonly applyAll: (partition: number, cells: Buffer) => Promise<void>
   readonly participant: (view: ClusterView, seat: number) => Participant

@@ -19,33 +19,35 @@ const COMPARISONS_MAX = 2
 const LATER_MS = 1_000
 
 /**
- * Moves this node's partitions. Every step follows from the cluster map, in which the `Rebalancer`
- * writes the stages of each move:
+ * Streams partitions to this node when members join or leave, and deletes those that it has left.
+ * Every step follows from the cluster map, where the `Rebalancer` writes the stage of each move
+ * into the partition's *row*: its *holders* (the present replicas), and which node joins or leaves.
  *
- * 1. **Empty** (`RowOpener`): a node that joins or has left a partition deletes what it has of it.
- *    Otherwise an old value could come back after the other replicas have purged its tombstone.
- * 2. **Open** (`RowOpener`): a joining node takes over the repair cutoff of a holder, and then
- *    accepts writes. The repair cutoff is durable first, so cells older than the holders' proofs
- *    stay out.
- * 3. **Copy** (`RowCopier`): it fetches the holders' cells. This only saves time, because step 4
- *    finds everything that is missing.
- * 4. **Compare** (`RowComparer`): afterwards a majority of the next holders has every acknowledged
- *    write.
- * 5. **Report**: the leader of the voters learns that the row is ready for its next stage.
+ * 1. **Empty** (`RowOpener`): a node that joins or has left a partition deletes its data of the
+ *    partition. Otherwise an old value could come back after the others have purged its tombstone.
+ * 2. **Open** (`RowOpener`): a joining node takes over a holder's repair cutoff, the stamp up to
+ *    which writes are refused, and then accepts writes. The cutoff is made durable first, so that
+ *    no cell gets in whose tombstone the holders may have purged.
+ * 3. **Copy** (`RowCopier`): the node fetches the holders' cells. This only saves time, because
+ *    step 4 finds everything that is missing.
+ * 4. **Compare** (`RowComparer`): the node compares itself with the other replicas. Afterwards a
+ *    majority of the next holders has every acknowledged write.
+ * 5. **Report**: the node tells the Raft leader that the row is ready for its next stage.
  *
- * A datacenter that does not count is filled by steps 1 to 3 and 5. Before it counts, one of its
- * nodes proves the row (`RowProver`), and then does steps 4 and 5.
+ * A new datacenter, which does not count for consistency levels yet, is filled by steps 1 to 3 and
+ * 5. Before it counts, one of its nodes runs a full repair of the row (`RowProver`), and then does
+ * steps 4 and 5.
  *
  * Invariants:
  *
- * - Only the repair cutoff, whether a partition has been opened, and with a scheme under which
- *   version, are stored. All other work can be interrupted at any time, and begins again.
+ * - Only the repair cutoff and whether a partition has been opened are stored; with datacenters
+ *   also the row's version at that time. All other work can be interrupted, and begins again.
  * - A partition that has been opened is not emptied again during the move, because this node's
- *   acknowledgements may have counted.
+ *   acknowledgements may have counted towards a quorum.
  *
- * Rejected: holders that send their cells unasked, because those of an abandoned copy could arrive
- * late. Comparing by the digests of repair, because every replica would first have to write its
- * memory to tables.
+ * Rejected: holders that push their cells, because the cells of an abandoned copy could arrive
+ * late. Also rejected: comparing by the digests of repair, because every replica would first have
+ * to flush its memtables.
  *
  * `MovingRows` lists the work, and `Pace` limits how fast it is done. docs/internals/moving.md
  * shows why no write is lost, and why no deleted value comes back.

@@ -3,31 +3,29 @@ import { workerOf } from '../../cluster/members/rebalance/handover'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
 /**
- * This node's next step for a partition whose replicas have changed:
+ * This node's next step for a partition whose replicas have changed (see `mover.ts`):
  *
- * - `empty`: it no longer holds the partition, and deletes it.
- * - `open`: it joins the partition. It deletes what it had, takes over the repair cutoff of the
- *   other replicas, and then accepts writes.
- * - `enter`: it holds the partition immediately, because no other replica is left.
- * - `copy`: it fetches what the other replicas hold.
- * - `prove`: it proves the partition, before another datacenter begins to count.
- * - `compare`: it compares its cells with theirs.
- * - `report`: it reports that the row is ready for its next stage.
+ * - `empty`: the node no longer holds the partition, and deletes it.
+ * - `open`: the node joins the partition. It deletes its old data, takes over the repair cutoff of
+ *   the other replicas, and then accepts writes.
+ * - `enter`: the node holds the partition immediately, because no other replica is left.
+ * - `copy`: the node fetches the cells of the other replicas.
+ * - `prove`: the node runs a full repair, before another datacenter begins to count for quorums.
+ * - `compare`: the node compares its cells with those of the other replicas.
+ * - `report`: the node reports that the move is ready for its next stage.
  */
 export type RowWork = 'empty' | 'open' | 'enter' | 'copy' | 'prove' | 'compare' | 'report'
 
-/** The work for one version of a row. Another version gets another task. */
+/** The work for one version of a row: a partition's entry in the cluster map. */
 export interface RowTask {
   readonly partition: number
   readonly row: Row
   work: RowWork
-  /** The task comes from this node's start, not from a change of the map. */
+  /** The task was created when this node started, not by a change of the map. */
   readonly isFromStart: boolean
-  /** How many times the task has failed. */
   failures: number
 }
 
-/** The facts about this node's replicas that `MovingRows` needs. */
 export interface LocalPartitions {
   /** Partitions that are closed to writes. */
   readonly closed: Set<number>
@@ -73,7 +71,8 @@ export class MovingRows {
 
   /**
    * The partitions whose rows have changed. A keyspace that was created or purged needs no move,
-   * and `BlockKeeper` empties its block. So there only work that has begun is continued.
+   * because `BlockKeeper` empties its partitions. Of such a keyspace, only partitions that move or
+   * have unfinished work are returned.
    */
   private changedPartitions(before: ClusterView | undefined, now: ClusterView): number[] {
     const { versions } = now.map
@@ -107,7 +106,7 @@ export class MovingRows {
     return this.tasks.get(task.partition) === task
   }
 
-  /** The first tasks with this work, in the order of their partitions. */
+  /** Up to `max` tasks whose next step is `work`, sorted by partition. */
   waiting(work: RowWork, max = Number.POSITIVE_INFINITY): RowTask[] {
     const found: RowTask[] = []
     for (const task of this.tasks.values()) {
@@ -118,14 +117,13 @@ export class MovingRows {
     return found.sort((a, b) => a.partition - b.partition)
   }
 
-  /** Removes a task that needs no more work. */
   end(task: RowTask): void {
     if (this.isCurrent(task)) this.tasks.delete(task.partition)
   }
 
   /**
-   * Whether this node is or was a replica of the partition. After a start that is unknown, so then
-   * every partition is checked.
+   * Whether this node is or was a replica of the partition. The first map after a start has no
+   * predecessor to tell that, so `update` then checks every partition.
    */
   private concerns(partition: number, before: ClusterView, now: ClusterView): boolean {
     if (this.local.closed.has(partition)) return true
@@ -169,7 +167,7 @@ export function isUrgent(view: ClusterView, tasks: readonly RowTask[]): boolean 
   return tasks.some(({ row }) => row.holders.some((seat) => !view.isLive(seat)))
 }
 
-/** The versions of one block as bytes, which compare far faster. */
+/** The row versions of one keyspace as bytes, which compare far faster than numbers in a loop. */
 function bytesOf(versions: Uint32Array, first: number, size: number): Buffer {
   const { buffer, byteOffset, byteLength } = versions.subarray(first, first + size)
   return Buffer.from(buffer, byteOffset, byteLength)

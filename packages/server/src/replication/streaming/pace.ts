@@ -2,14 +2,12 @@ import type { Clock, Timer, Timers } from '@cassiopeia/env'
 
 /** The current rate is the average over this time. */
 const WINDOW_MS = 5_000
-/**
- * After a batch that took 10 ms, an idle node rests for 2.5 ms, and a busy one for at most 80 ms.
- */
+/** A pause is this multiple of a batch's cost: the minimum when idle, the maximum when busy. */
 const PAUSE_FACTOR_MIN = 0.25
 const PAUSE_FACTOR_MAX = 8
 /** While client requests wait for the processor, a pause may grow to this many times the cost. */
 const PAUSE_FACTOR_OVERLOADED = 64
-/** After each batch, the factor between its cost and the pause is multiplied by one of these. */
+/** After each batch, the pause factor is multiplied by one of these. */
 const FACTOR_FALL = 0.8
 const FACTOR_RISE = 1.5
 const FACTOR_RISE_OVERLOADED = 2
@@ -34,12 +32,12 @@ const REMOTE_BYTE_MS = 10 / 2 ** 20
 const REMOTE_KEY_MS = 0.001
 
 /**
- * Limits how fast data moves: by a rate in bytes per second, and by a pause after each batch. The
- * pause is a multiple of what the batch has cost. This factor rises while clients keep this node or
- * the sending one busy, rises further while either is overloaded, and falls again afterwards.
+ * Limits how fast partitions are streamed: by a rate in bytes per second, and by a pause after each
+ * batch. The pause is the batch's cost in milliseconds times a factor. The factor rises while
+ * clients keep this node or the sender busy, rises further while either is overloaded, and falls
+ * again afterwards.
  */
 export class Pace {
-  /** The number of bytes that have moved. */
   bytes = 0
   /** The bytes moved so far use up the allowed rate until this time. */
   private paidUntilMs = 0
@@ -64,7 +62,7 @@ export class Pace {
     return Math.round((bytes * 1_000) / WINDOW_MS)
   }
 
-  /** Counts moved bytes, without applying the limit to them. */
+  /** Counts moved bytes without charging them to the rate limit. */
   count(bytes: number): void {
     this.bytes += bytes
     this.recent.push({ atMs: this.clock.monotonicMs(), bytes })
@@ -136,16 +134,12 @@ export class Pace {
   }
 }
 
-/**
- * The estimate grows by this factor with each batch, so that it can follow slower machines and
- * other data.
- */
+/** The cost estimate grows by this factor per batch, to adapt to slower machines and other data. */
 const RISE = 1.02
 
 /**
- * Estimates what batches of one kind cost, in proportion to their size. The quickest recent batches
- * set the estimate. A batch that takes longer has waited for a processor or for another node, and
- * waiting costs nothing.
+ * Estimates the work that a batch of a given size costs. The quickest recent batches set the
+ * estimate: a slower batch has waited for a processor or for another node, and waiting is no work.
  */
 export class BatchCost {
   private msPerUnit = Number.POSITIVE_INFINITY

@@ -20,7 +20,7 @@ const TROUBLE_MS = 5_000
  * on that node alone.
  */
 const LEAVER_PATIENCE_MS = 10_000
-/** An absence that was last noticed longer ago than this no longer counts. */
+/** A leaving node's absence is forgotten if it has not been noticed again for this long. */
 const ABSENCE_MS_MAX = 60_000
 
 /** No cutoff: all cells count, however new they are. */
@@ -28,13 +28,12 @@ const NO_CUTOFF_MS = STAMP_MS_MAX - 1
 
 interface Absence {
   readonly sinceMs: number
-  /** When the absence was last noticed. */
   readonly seenMs: number
 }
 
 /**
- * Compares rows that move, before their next holders count. `comparisonSet` chooses the
- * participants.
+ * Step 4 of `mover.ts`: compares the replicas of moving partitions and copies what differs, before
+ * the next replicas count for quorums. `comparisonSet` chooses the participants.
  */
 export class RowComparer {
   private readonly batchMax: number
@@ -58,15 +57,15 @@ export class RowComparer {
   readonly step = async (): Promise<StepResult> => {
     const view = this.rows.view!
     const waiting = this.rows.waiting('compare')
-    // The wait for an absent leaving node begins while other nodes still copy.
+    // Starts timing the absence of a leaving node already while the partition is being copied.
     for (const { row } of this.rows.waiting('copy')) {
       const leaver = row.move?.leaver ?? -1
       if (leaver >= 0 && !view.isLive(leaver)) this.isGone(view, leaver)
     }
     if (waiting.length === 0) return 'idle'
     const batch = new Map<RowTask, readonly number[]>()
-    // Comparisons between datacenters, and those for another scheme, work in another way. So a
-    // batch has only one kind.
+    // Comparisons between datacenters, and those for a change of the replication scheme, use paged
+    // digests instead of one hash per partition. A batch contains only one of the two kinds.
     let isRemote: boolean | undefined
     for (const task of waiting) {
       if (batch.size >= this.batchSize) break
@@ -98,8 +97,8 @@ export class RowComparer {
 
   private othersOf(view: ClusterView, { row, partition }: RowTask): readonly number[] | undefined {
     const nowMs = this.ports.clock.monotonicMs()
-    // A node that leaves a partition which the placement still gives it has a damaged replica. It
-    // comes back once that replica is empty.
+    // A node that leaves a partition although the placement still assigns it there has a damaged
+    // replica. The node joins again once that replica is emptied.
     const { joiner, leaver } = row.move!
     const damaged = joiner < 0 && view.isPlaced(partition, leaver) ? leaver : -1
     const isUsable = (seat: number) =>

@@ -12,16 +12,17 @@ import type { StepResult } from './work-loop'
 /** The most partitions in one request. */
 const BATCH_MAX = 64
 const PAGE_MS_MAX = 10_000
-/** Each neighbour is asked this many times before a holder in another datacenter is. */
+/** Each holder in this datacenter is asked this many times before a remote holder is. */
 const NEAR_ATTEMPTS = 3
 
 /**
- * Fetches the cells of partitions that this node joins. The copy may be incomplete, because the
- * comparison that follows finds all missing cells. This node asks for each page, so no cells of an
- * abandoned copy arrive late.
+ * Step 3 of `mover.ts`: fetches the cells of partitions that this node joins. The copy may be
+ * incomplete, because the comparison that follows finds all missing cells. This node asks for each
+ * page, so no cells of an abandoned copy arrive late.
  *
- * In a row with a scheme no comparison may follow, so the copy is never skipped. It is durable
- * before it is reported, because every holder must have the proven cells.
+ * With datacenters (`Row.scheme`) there may be no comparison afterwards, so the copy is never
+ * skipped. It is then made durable before it is reported, because every holder must have the cells
+ * that repair has proven.
  */
 export class RowCopier {
   /** The tasks of running batches. */
@@ -119,8 +120,8 @@ export class RowCopier {
   }
 
   /**
-   * @param refused Receives the rows of which some cells could not be written. The other rows
-   * continue without them.
+   * Writes a page's cells to the store.
+   * @param refused Receives the tasks with a cell that could not be written. The others continue.
    */
   private async write(
     tasks: readonly RowTask[],
@@ -133,8 +134,8 @@ export class RowCopier {
     const copying = tasks.filter(
       (task) => this.rows.isCurrent(task) && task.row.move?.stage === 'copying',
     )
-    // This node does not count for any consistency level yet, so its promises have no effect, and
-    // would only keep out the copied cells.
+    // This node does not count for any consistency level yet, so its Paxos promises have no effect,
+    // and would only keep out the copied cells.
     local.promises.forget(new Set(copying.map(({ partition }) => partition)))
     const writes: Promise<unknown>[] = []
     const written: RowTask[] = []
@@ -153,7 +154,7 @@ export class RowCopier {
     const ended = await Promise.allSettled(writes)
     counters.bytesMoved += cells.length
     ended.forEach((each, i) => {
-      // If the row has changed meanwhile, this is not a failure.
+      // If the partition's replicas have changed meanwhile, a refusal is not a failure.
       const task = written[i]!
       if (each.status === 'rejected' && this.rows.isCurrent(task)) refused.set(task, each.reason)
     })
@@ -169,9 +170,9 @@ export class RowCopier {
 }
 
 /**
- * The holder to ask. Tasks are spread over the holders, and ask another one after each failure.
- * Those in other datacenters are asked only if there is no live neighbour, or all have failed.
- * @returns -1 if none is live.
+ * The holder to copy from. Tasks are spread over the holders, and switch after each failure. Remote
+ * holders are asked only if those in this datacenter are all down or have all failed.
+ * @returns -1 if no holder is live.
  */
 function sourceOf(view: ClusterView, { partition, row, failures }: RowTask): number {
   const live = row.holders.filter((seat) => view.isLive(seat))

@@ -13,11 +13,12 @@ import type { MovingRows, RowTask } from './moving-rows'
 import type { StepResult } from './work-loop'
 
 /**
- * Empties partitions that this node has left or joins, and then opens those that it joins.
+ * Steps 1 and 2 of `mover.ts`: deletes the partitions that this node has left or is joining, and
+ * then opens the joined ones for writes.
  *
- * An old value on this node could come back if its tombstone had been purged by the others. So a
+ * An old value on this node could come back if the other replicas have purged its tombstone. So a
  * joining node deletes everything first. Then it takes over the repair cutoff of a replica that
- * knows of the move, so it refuses the same old cells as that replica does.
+ * knows of the move, so that both refuse the same old cells.
  */
 export class RowOpener {
   constructor(
@@ -27,7 +28,7 @@ export class RowOpener {
   ) {}
 
   readonly step = async (): Promise<StepResult> => {
-    // No other step is emptying these partitions at the moment.
+    // These partitions can be opened now: only this loop empties partitions.
     for (const task of this.rows.waiting('enter')) this.finish(task)
     const leaving = this.rows.waiting('empty')
     const joining = this.rows.waiting('open')
@@ -51,7 +52,7 @@ export class RowOpener {
     await store.sync()
     await store.drop(partitions)
     local.promises.forget(new Set(partitions))
-    // Digests that were computed before are invalid now.
+    // Invalidates the cached digests.
     for (const partition of partitions) local.cutoffs.arrivals[partition]! += 1
     for (const task of leaving) this.finish(task)
     const left = leaving.filter(({ isFromStart }) => !isFromStart).length
@@ -136,7 +137,7 @@ const TIMEOUT_MS = 10_000
 
 /**
  * Returns the repair cutoffs of partitions to a node that joins them. While a partition moves, its
- * holders do not raise its repair cutoff. This node can only obey that if it knows of the move, so
+ * holders must not raise its repair cutoff. This node obeys that only if it knows of the move, so
  * its cluster map must be at least as new as the caller's.
  *
  * @throws CassioError CASSIO_INVALID for a malformed call, or for partitions that this node does

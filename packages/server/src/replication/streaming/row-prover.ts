@@ -4,14 +4,14 @@ import { leadsMove, type MovingRows, type RowTask } from './moving-rows'
 import type { Pace } from './pace'
 import type { StepResult } from './work-loop'
 
-/** The most partitions in one proof. */
+/** The most partitions in one comparison. */
 const BATCH_MAX = 64
 
 /**
- * Proves rows before a datacenter that was filled begins to count: a full comparison of all
- * replicas, as in repair. The joint stage then compares only the cells above the proof. This only
- * saves time, so each row gets one attempt, and none while a replica is down. Without a proof the
- * joint stage compares everything.
+ * Runs a full repair of partitions before a newly filled datacenter begins to count for quorums.
+ * The comparison in the move's `joining` stage then reads only the cells above the resulting proof,
+ * instead of all cells. This only saves time, so each partition gets one attempt, and none while a
+ * replica is down.
  */
 export class RowProver {
   constructor(

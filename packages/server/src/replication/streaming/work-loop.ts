@@ -39,7 +39,6 @@ export class WorkLoop {
     this.rest = new Sleeper(parts.timers)
   }
 
-  /** Call this when there is new work. */
   wake(): void {
     if (this.closed) return
     this.isWoken = true

@@ -4,11 +4,12 @@ import type { Batch, TransactionBatches } from './transaction-batches'
 import type { Job } from './transaction-job'
 
 /**
- * Forwards as many transactions of a batch as possible to the node that carries out contended
- * transactions for all nodes. The others stay in the batch, or wait again.
+ * Forwards as many transactions of a batch as possible to the one node that runs contended
+ * transactions for all nodes. The others stay in the batch, or go back to the queue.
  *
- * That node does not know of lines. So it gets only the first transaction of a line, and the rest
- * of the line waits for the answer. If the first one stays here, all of its line stay.
+ * Transactions with the same `line` (such as those of one Redis connection) must take effect in
+ * order, but that node does not know of lines. So it gets only the first transaction of a line, and
+ * the rest of the line waits for the answer. If the first one stays here, the whole line stays.
  * @param onAnswered Called when waiting transactions may begin.
  */
 export function forward(

@@ -15,12 +15,12 @@ import { nameOf, type SeenKey } from './transaction-view'
 
 /**
  * If a transaction keeps others waiting for longer, its node is probably gone or stuck. The waiting
- * node ends it then, unless it has renewed its locks meanwhile.
+ * node then aborts or completes the transaction, unless it has renewed its locks meanwhile.
  */
 export const PATIENCE_MS = 1_000
-/** Across datacenters they wait for eight rounds, of two round trips each. A commit takes four. */
+/** Across datacenters, the patience is 8 Paxos rounds of 2 round trips. A commit takes 4 rounds. */
 export const PATIENCE_TRIPS = 16
-/** At most this many keys are remembered, with the time since when operations wait for them. */
+/** The most locked keys for which this node remembers how long operations have waited. */
 const NOTICED_MAX = 16_384
 const ATTEMPT_MS = 5_000
 const REST_MS = 100
@@ -31,13 +31,12 @@ export interface KeyLocksParts {
   readonly serial: Pick<SerialService, 'run' | 'read' | 'lookUp' | 'isPurged'>
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
-  /** See `PATIENCE_MS`. */
   readonly patienceMs: () => number
   /** Whether this node coordinates a transaction. */
   readonly isOwn: (transaction: StampText) => boolean
 }
 
-/** 'overwritten': the key has the lock, but a plain write has changed it. 'refused': it has none. */
+/** 'overwritten': locked, but a plain write has changed the key. 'refused': not locked. */
 export type LockOutcome = 'locked' | 'overwritten' | 'refused'
 
 interface Noticed {
@@ -49,8 +48,8 @@ interface Noticed {
 }
 
 /**
- * Locks keys for transactions, unlocks them with their new values, and ends transactions whose own
- * node does not.
+ * The per-key steps of `two-phase-commit.ts`: locks keys for transactions, and unlocks them with
+ * their new values. Also resolves the locks of transactions whose coordinator is gone or stuck.
  */
 export class KeyLocks {
   private readonly noticed = new BoundedMap<Noticed>({ entriesMax: NOTICED_MAX })
@@ -130,10 +129,10 @@ export class KeyLocks {
   }
 
   /**
-   * Removes a transaction's lock from a key, if it is still there. If the transaction takes place,
-   * this is tried until it succeeds or the node stops. Otherwise one attempt is enough, because any
-   * node that needs the key can remove the lock.
-   * @param value The key's new value. Undefined if the transaction does not take place.
+   * Removes a transaction's lock from a key, if it is still there. For a committed transaction this
+   * is retried until it succeeds or the node stops. For an aborted one a single attempt is enough,
+   * because any node that needs the key can remove the lock.
+   * @param value The key's new value. Undefined if the transaction is aborted.
    */
   async unlock(
     key: Buffer,
@@ -159,7 +158,7 @@ export class KeyLocks {
     }
   }
 
-  /** Called when an operation waits for a transaction. */
+  /** Called when an operation meets a lock. Resolves the lock once it has been held too long. */
   onLocked(key: Buffer, { transaction, recordKey }: KeyLock): void {
     if (this.parts.isOwn(transaction)) return
     const nowMs = this.parts.time.refresh()
@@ -182,8 +181,8 @@ export class KeyLocks {
   }
 
   /**
-   * Finds out whether a transaction takes place. If it has not been committed by now, this bars it.
-   * @returns its writes; undefined if it does not take place.
+   * Finds out whether a transaction has committed. If not, bars it from ever committing.
+   * @returns its writes; undefined if it has not committed.
    */
   async outcomeOf(
     transaction: StampText,
@@ -196,11 +195,11 @@ export class KeyLocks {
     return (await found) as readonly KeyWrite[] | undefined
   }
 
-  /** @throws CassioError. This is tried again as long as operations wait. */
+  /** Resolves an old lock. @throws CassioError; the next waiting operation then tries again. */
   private async end(key: Buffer, noticed: Noticed, recordKey: Buffer): Promise<void> {
     const { serial, time } = this.parts
     const { transaction } = noticed
-    // The record has gone with its keyspace, so the transaction has written to no other one.
+    // The record was purged with its keyspace, so the transaction wrote to no other keyspace.
     if (serial.isPurged(recordKey)) return this.unlock(key, transaction, undefined)
     const untilMs = time.refresh() + ATTEMPT_MS
     const renewals = renewalsOf(

@@ -4,15 +4,15 @@ import { invariant } from '@cassiopeia/protocol'
  * Locks many keys in few round trips, and without deadlock.
  *
  * All nodes sort keys in the same way. A transaction waits for a key only while it has no lock on a
- * later one, so no two transactions ever wait for each other.
+ * later key, so no two transactions ever wait for each other.
  *
- * 1. Try to lock the next few keys at the same time, without waiting.
- * 2. If all are free, continue with twice as many.
- * 3. Otherwise unlock those after the first busy key, wait for that one, and continue with half as
- *    many. So the locks that were taken in vain stay in proportion to those that are kept.
+ * 1. Try to lock a window of the next few keys at the same time, without waiting.
+ * 2. If all are free, continue with a window twice as large.
+ * 3. Otherwise unlock the keys after the first busy key, wait for that key, and continue with half
+ *    the window. So the locks that were taken in vain stay in proportion to those that are kept.
  *
- * Rejected: one key after the other. That takes a round trip for each, and longer than other nodes
- * wait for a lock if there are a few hundred.
+ * Rejected: locking one key after the other. That takes a round trip for each key, and with a few
+ * hundred keys, longer than other nodes wait before they break a lock.
  */
 
 /** The steps of one transaction on single keys. */
@@ -37,7 +37,7 @@ export async function lockInOrder<Found>(
   windowMax: number,
 ): Promise<void> {
   let width = Math.min(FIRST_WINDOW, windowMax)
-  // The first key is waited for, so transactions on the same keys do not take turns in each window.
+  // Waits for the first key, so that transactions on the same keys do not collide in each window.
   let mustWait = true
   for (let at = 0; at < sorted.length; ) {
     if (mustWait) {

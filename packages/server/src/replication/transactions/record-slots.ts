@@ -16,18 +16,18 @@ import {
   writesBytes,
 } from './transaction-record'
 
-/** A node commits at most this many transactions with several keys at a time in a keyspace. */
+/** The most records per node and keyspace, and so the most concurrent multi-key commits. */
 const SLOTS_MAX = 1_024
 /**
- * While a transaction waits for a record, another one is opened at this interval. The one before
- * may need a key that is out of reach.
+ * While a transaction waits for a record, one more record is opened at this interval. Opening the
+ * previous record may be stuck on a key that is unreachable.
  */
 const OPEN_EVERY_MS = 100
 const ATTEMPT_MS = 5_000
-/** Smaller records are not emptied after use. */
+/** A record's writes are removed after use only if they take at least this many bytes. */
 export const EMPTIED_BYTES_MIN = 4 * 1024
 
-/** A record. It serves one transaction at a time. */
+/** A transaction record: the key to which a transaction writes its commit. */
 export interface RecordSlot {
   readonly key: Buffer
   isLent: boolean
@@ -39,7 +39,6 @@ export interface RecordSlotsParts {
   readonly keyspaceId: number
   readonly timers: Timers
   readonly time: { refresh(): number }
-  /** See `EMPTIED_BYTES_MIN`. */
   readonly emptiedBytesMin: number
   /** Gives all keys the values that a transaction wrote. */
   readonly apply: (transaction: string, writes: readonly KeyWrite[]) => Promise<void>
@@ -50,7 +49,11 @@ interface Waiter {
   readonly resolve: (slot: RecordSlot) => void
 }
 
-/** This node's transaction records in a keyspace. It lends each to one transaction at a time. */
+/**
+ * The pool of this node's transaction records in a keyspace. A transaction borrows a record, and
+ * commits by writing its new values there (`two-phase-commit.ts`). Another node that finds its
+ * locks stale *bars* it in the record, which keeps it from committing.
+ */
 export class RecordSlots {
   private readonly free: RecordSlot[] = []
   private readonly waiting: Waiter[] = []
@@ -100,7 +103,7 @@ export class RecordSlots {
 
   /**
    * Commits a transaction, unless it is barred.
-   * @returns whether it takes place.
+   * @returns whether it has committed.
    * @throws CassioError if that is unknown.
    */
   async decide(
@@ -116,8 +119,8 @@ export class RecordSlots {
   }
 
   /**
-   * Whether a transaction has kept all its locks until now. Another node removes one only after it
-   * has barred the transaction.
+   * Whether a transaction has kept all its locks until now. Another node removes a lock only after
+   * it has barred the transaction.
    * @throws CassioError.
    */
   async hasKeptLocks({ key }: RecordSlot, transaction: string, deadlineMs: number) {
@@ -132,10 +135,7 @@ export class RecordSlots {
     await this.parts.serial.run(key, renewing(transaction), deadlineMs, { mayRepeat: true })
   }
 
-  /**
-   * Removes a transaction's writes from its record, if they are large. Called once all keys have
-   * them.
-   */
+  /** Removes large writes from the record. Call it once all keys have their new values. */
   async empty({ key }: RecordSlot, transaction: string, writes: readonly KeyWrite[]) {
     if (writesBytes(writes) < this.parts.emptiedBytesMin) return
     const untilMs = this.parts.time.refresh() + ATTEMPT_MS
@@ -162,13 +162,12 @@ export class RecordSlots {
     )
   }
 
-  /** Completes the transaction that an earlier process may have left in the record. */
+  /** Completes the transaction that an earlier run of this node may have left in the record. */
   private async finish(slot: RecordSlot): Promise<void> {
     const { serial, time, apply } = this.parts
     const poll = (keyState: KeyState) => ({ result: keyState })
     const untilMs = time.refresh() + ATTEMPT_MS
-    // A whole round is necessary: if only a minority has the latest record, the round decides on
-    // it.
+    // A read is not enough: if only a minority has the latest record, a Paxos round must decide it.
     const found = await serial.run(slot.key, poll, untilMs, { mayRepeat: true })
     const { transaction, writes } = decodeTransactionRecord(found as KeyState)
     await apply(transaction, writes)

@@ -59,7 +59,7 @@ export class SoleCommit {
     const refusal = stamper.refusal()
     if (refusal !== undefined) throw refusal
     const cells: PlacedCell[] = []
-    /** Headers that still list their changes. */
+    /** Headers of large collections whose changes to elements are not written in this group. */
     const listing: (readonly [Buffer, Buffer])[] = []
     let leftBytes = headers.limits.mutationBytes
     for (const { key, next } of written) {

@@ -1,15 +1,14 @@
 import { invariant, KeyMap, KeySet } from '@cassiopeia/protocol'
 
-/** The facts about a transaction that are known before it runs. */
 export interface BatchMember {
-  /** The keys that it needs, as far as they are known, by their names. */
+  /** The keys that the transaction is known to need, by `nameOf`. */
   readonly keys: ReadonlyMap<string, Buffer>
-  /** Transactions of one line take effect in the order in which they were added. */
+  /** An ordering key: transactions with the same `line` take effect in the order of `add`. */
   readonly line?: object | undefined
   readonly isOver: boolean
 }
 
-/** The name of a key, or a line. */
+/** What a batch occupies: the name of a key, or a `line`. */
 export type BatchName = string | object
 
 /** Transactions that run one after the other and are committed together. */
@@ -24,7 +23,7 @@ export const JOBS_MAX = 64
 
 /**
  * Decides which transactions of this node share a batch, and which batches run concurrently.
- * Transactions that share a key or a line never run at the same time in different batches. Pure.
+ * Transactions that share a key or a `line` never run at the same time in different batches. Pure.
  */
 export class TransactionBatches<Job extends BatchMember> {
   private waiting: Job[] = []
@@ -36,7 +35,7 @@ export class TransactionBatches<Job extends BatchMember> {
     this.waiting.push(job)
   }
 
-  /** Puts transactions before all others. */
+  /** Puts transactions at the front of the queue. */
   putBack(jobs: readonly Job[]): void {
     if (jobs.length > 0) this.waiting.unshift(...jobs)
   }
@@ -46,7 +45,7 @@ export class TransactionBatches<Job extends BatchMember> {
     const batches = new Set<Batch<Job>>()
     const byName = new KeyMap<Batch<Job>, BatchName>()
     const left: Job[] = []
-    // Later transactions that need the same keys wait behind this one.
+    // What waiting transactions need. Later transactions must not overtake them there.
     const reserved = new KeySet<BatchName>()
     for (const job of this.waiting) {
       if (job.isOver) continue

@@ -46,7 +46,7 @@ export interface TransactionPorts extends CommitPorts {
   readonly turnClock: TurnClock
 }
 
-/** The progress of a batch. */
+/** The progress of one pass over the transactions of a batch. */
 interface Run {
   readonly outcomes: ProgramOutcome[]
   /** Keys that must be read before the transactions are run again. */
@@ -56,31 +56,38 @@ interface Run {
 
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
-/** A commit takes four rounds, and each of them two round trips. */
+/** The round trips of a commit: four Paxos rounds of two each. */
 const ATTEMPT_TRIPS = 8
 /** An attempt that no other node disturbs takes about this many round trips. */
 const CALM_ATTEMPT_TRIPS = 6
 /** After this time a batch is committed with the transactions that have run so far. */
 const BATCH_MS = 200
-/**
- * If keys of a committed transaction are out of reach, others wait at most this long for its keys.
- */
+/** A batch holds its keys at most this long after its commit, even if some are unreachable. */
 const APPLYING_MS_MAX = 500
 /** After this many optimistic attempts, the keys are locked before they are read. */
 const OPTIMISTIC_ATTEMPTS = 3
 
 /**
- * Carries out transactions on any keys of the cluster. No client ever sees a part of one.
- * Transactions of this node that share keys run one after the other, and are committed together.
+ * Runs transactions on any keys of the cluster, with optimistic concurrency control. No client ever
+ * sees a part of a transaction. A transaction is a function, its *program*, that may be called
+ * again.
+ *
+ * 1. Transactions of this node that share keys form a batch (`transaction-batches.ts`).
+ * 2. Their programs run one after the other on a `TransactionView`, which records reads and writes.
+ *    If a program needs a key that is not loaded, the key is read, and the programs run again.
+ * 3. The batch is committed as a whole (`two-phase-commit.ts`), unless a key has changed since it
+ *    was read. A node that is the only replica of all keys needs no locks (`sole-commit.ts`).
+ * 4. After a conflict the batch tries again, or goes to the node that runs contended transactions
+ *    (`forwarding.ts`). After `OPTIMISTIC_ATTEMPTS` it locks its keys before it reads them.
  */
 export class TransactionCoordinator {
   private readonly batches: TransactionBatches<Job>
   private readonly commits: TwoPhaseCommit
   /** The number of transactions in progress. */
   size = 0
-  /** When the latest transaction of a line ended. */
+  /** When the latest transaction with each `line` (see `TransactionOptions`) ended. */
   private readonly lineEndsMs = new WeakMap<object, number>()
-  /** The elements of a batch's last attempt. Its long scans need not be repeated. */
+  /** The collection elements that a batch's last attempt read, to avoid repeating long scans. */
   private readonly lastElements = new WeakMap<Batch<Job>, ElementSession>()
   private isBeginning = false
   private closed = false
@@ -111,10 +118,10 @@ export class TransactionCoordinator {
   }
 
   /**
-   * @param keys The keys that it is known to need. Others are read when the program asks for them.
+   * @param keys The keys that the program is known to need. Others are read when it asks for them.
    * @returns what the program returns.
    * @throws what the program throws. Nothing has changed then.
-   * @throws CassioError. `applied` is 'unknown' if the transaction may have taken place, or may
+   * @throws CassioError. `applied` is 'unknown' if the transaction may have committed, or may
    * still.
    */
   run<Result>(
@@ -179,8 +186,8 @@ export class TransactionCoordinator {
   }
 
   /**
-   * After a pause of this process, the timers may not have run yet, though callers may have tried
-   * again.
+   * Rejects the transactions whose deadline has passed. After a pause of this process their timers
+   * may not have fired yet, although the callers may already have retried.
    */
   private rejectLate({ jobs }: Batch<Job>): void {
     const nowMs = this.ports.time.refresh()
@@ -219,16 +226,15 @@ export class TransactionCoordinator {
             ? this.attemptWithContendedLock(batch, attempts)
             : this.attempt(batch, attempts))
         ) {
-          // If other nodes have competed for the keys, they get a turn, too.
+          // Other nodes have competed for the keys, so this pause lets them go next.
           if (attempts > 0) await sleep(this.ports.timers, this.ports.random.unit() * restMs)
           break
         }
       } catch (error) {
         this.fail(batch, error as Error)
       }
-      // The first attempt may have failed only because this node's replica was behind. That does
-      // not mean that other nodes are changing the keys. But across datacenters there is no time
-      // for another try.
+      // The first attempt may have failed only because this node's replica was behind, so it is no
+      // sign of contention. But across datacenters there is no time for another plain try.
       const tookMs = this.ports.time.nowMs - beganMs
       const attemptMs = Math.min(tookMs, ATTEMPT_TRIPS * this.serial.longestTripMs)
       if (attempts === 0 && attemptMs <= REST_MS_MAX) continue
@@ -249,7 +255,7 @@ export class TransactionCoordinator {
     return false
   }
 
-  /** Other nodes are changing the same keys, so one node should carry out all transactions. */
+  /** Passes transactions on contended keys to the one node that runs them for all nodes. */
   private forward(batch: Batch<Job>): void {
     forward(batch, this.batches, () => this.begin())
   }
@@ -270,11 +276,14 @@ export class TransactionCoordinator {
     }
   }
 
-  /** Like `attempt`, but first waits for this node's turn if it needs one: see `contended-key-locks.ts`. */
+  /**
+   * Like `attempt`, but if keys are contended, first waits until it is this node's turn to change
+   * them: see `contended-key-locks.ts`.
+   */
   private async attemptWithContendedLock(batch: Batch<Job>, attempts: number): Promise<boolean> {
     const { serial, ports } = this
     const keys = keysOf(batch)
-    // A turn that comes too late for the attempt would be lost to all nodes.
+    // A turn that comes too late for the attempt would only keep the other nodes waiting.
     const leftMs = endOf(batch) - ports.time.nowMs
     const waitMs = Math.max(leftMs / 2, leftMs - CALM_ATTEMPT_TRIPS * serial.longestTripMs)
     const lock = serial.home!.contendedLocks.ask(keys.values(), waitMs)
@@ -292,7 +301,7 @@ export class TransactionCoordinator {
     }
   }
 
-  /** @returns whether the whole batch is done. False: another change came between. */
+  /** @returns whether the whole batch is done; false after a conflict with another write. */
   private async attempt(batch: Batch<Job>, attempts: number): Promise<boolean> {
     const isLocalRead = attempts === 0 && this.readsAtHand
     const { headers, keyspaces } = this.serial
@@ -334,8 +343,8 @@ export class TransactionCoordinator {
     // The programs have checked their keyspaces by this node's map, which may have been old.
     const hasSameKeyspaces = (): boolean => this.serial.keyspaces === keyspaces
     /**
-     * Called before the commit, after which the transactions may have taken place. Prevents the
-     * commit if a caller has already been told that its transaction failed.
+     * Called just before the commit, after which the transactions may have taken effect. Prevents
+     * the commit if a caller has already been told that its transaction failed.
      */
     const decide = (): boolean => {
       this.rejectLate(batch)
@@ -357,8 +366,8 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Only works if this node is the only replica of all keys. They are read, changed and passed to
-   * the store in one turn of the event loop, without locks.
+   * The attempt on a node that is the only replica of all keys. The keys are read, changed and
+   * passed to the store in one turn of the event loop, without locks.
    * @returns undefined if there are other replicas, or if a key cannot be read that way. Otherwise
    * as `attempt`.
    */
@@ -408,7 +417,7 @@ export class TransactionCoordinator {
         }
       }
       settle(jobs, run.outcomes)
-      // Without a write nothing has waited, and the rest would begin in the same turn.
+      // A read-only batch has awaited no I/O, so it yields before the remaining transactions run.
       if (isTimeUp) await nextTurn(this.ports.timers)
       return true
     }
@@ -423,7 +432,8 @@ export class TransactionCoordinator {
     view: TransactionView,
     held: HeldKeys | undefined,
   ): Promise<readonly ProgramOutcome[]> {
-    // Each read is progress. Otherwise other nodes would end every attempt that reads for long.
+    // Each read renews the locks. Otherwise other nodes would abort any attempt that reads for
+    // long.
     const onStep = () => held?.renewal.onStep(undefined)
     for (;;) {
       batch.jobs = batch.jobs.filter(({ isOver }) => !isOver)
@@ -449,18 +459,16 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Whether the transactions have found contended keys that their turn does not cover. They must
-   * begin again then, with one turn for all keys. Otherwise they would keep a turn or a lock while
-   * they wait behind another node, which may be waiting for that.
+   * Whether the transactions have found contended keys on which this node does not have the turn
+   * (`contended-key-locks.ts`). They must then begin again, with one turn for all keys. Otherwise
+   * they would keep a turn or a lock while they wait behind another node, which may be waiting for
+   * that same turn or lock.
    */
   private needsOtherContendedLock({ missing }: Run): boolean {
     return missing.some((key) => this.serial.lacksContendedLock(key))
   }
 
-  /**
-   * Runs transactions one after the other for one slice. @returns whether no further one can run
-   * now.
-   */
+  /** Runs transactions for one time slice. @returns false if more can run in the next slice. */
   private runJobs(batch: Batch<Job>, view: TransactionView, run: Run): boolean {
     const { jobs } = batch
     const { outcomes, missing } = run
@@ -500,9 +508,7 @@ export class TransactionCoordinator {
     return true
   }
 
-  /**
-   * Puts back the transactions that were not run, and all later ones, so that their order stays.
-   */
+  /** Requeues the transactions that have not run, in their order. */
   private leaveRest(batch: Batch<Job>, { outcomes }: Run): void {
     const { jobs } = batch
     invariant(outcomes.length <= jobs.length, 'each outcome belongs to a transaction')
@@ -510,7 +516,7 @@ export class TransactionCoordinator {
     this.batches.putBack(jobs.slice(outcomes.length))
   }
 
-  /** Adds keys to a transaction. @returns whether no other batch is using one of them. */
+  /** Adds keys to a transaction. @returns false if another batch is using one of them. */
   private extend(
     batch: Batch<Job>,
     job: Job,
@@ -522,8 +528,8 @@ export class TransactionCoordinator {
   }
 
   /**
-   * The first attempt uses what this node's replica has of a key. The commit checks whether that is
-   * the newest version.
+   * Returns the reader of a first attempt, which reads keys from this node's replica. The commit
+   * checks whether these were the newest versions.
    */
   private readerFor(batch: Batch<Job>, wallMs: number): LocalRead {
     return (key, name) => {

@@ -9,7 +9,7 @@ import {
   tooManyWrites,
 } from './transaction-view'
 
-/** @param keys The transaction's keys, as far as they are known. */
+/** See `TransactionOptions.elsewhere`. @param keys The transaction's keys, as far as known. */
 export type Elsewhere<Result> = (
   deadlineMs: number,
   keys: readonly Buffer[],
@@ -17,21 +17,23 @@ export type Elsewhere<Result> = (
 
 export interface TransactionOptions<Result> {
   /**
-   * Passes the transaction to the node that carries out contended changes for all nodes. Returns
-   * undefined if that is this node. Rejects with `NotForwarded` if this node must do it after all.
+   * Forwards the transaction to the node that runs contended changes for all nodes. Returns
+   * undefined if that is this node. Rejects with `NotForwarded` if this node must run the
+   * transaction after all.
    */
   readonly elsewhere?: Elsewhere<Result> | undefined
   /**
-   * Transactions of one line take effect in the order in which they were begun. The time limit of
-   * each starts when the one before has ended.
+   * An ordering key, such as a client's session. Transactions with the same `line` take effect in
+   * the order in which they were begun. The time limit of each starts when the previous one has
+   * ended.
    */
   readonly line?: object | undefined
   /**
-   * Only for transactions of a line. If the program has failed because it lacks something, returns
-   * a function that supplies it. The program is then run again.
+   * Only with a `line`. If the program has failed because it lacks data, such as the result of a
+   * scan, returns a function that fetches the data. The program is then run again.
    */
   readonly supplyFor?: ((error: Error) => (() => Promise<void>) | undefined) | undefined
-  /** Other changes would come between, so even the first attempt locks the keys before it reads. */
+  /** Conflicts are likely, so even the first attempt locks the keys before it reads them. */
   readonly locksFirst?: boolean
 }
 
@@ -40,10 +42,10 @@ export interface Job {
   readonly program: Program<unknown>
   readonly keys: Map<string, Buffer>
   deadlineMs: number
-  /** The time that it may take. */
+  /** The transaction's time limit, as a duration. */
   readonly givenMs: number
   isOver: boolean
-  /** Its commit has begun, so it may have taken place. */
+  /** Whether the commit has begun, so that the transaction may have taken effect. */
   mayBeDone: boolean
   timer: Timer | undefined
   elsewhere: Elsewhere<unknown> | undefined
@@ -104,8 +106,8 @@ export interface ProgramOutcome {
 }
 
 /**
- * Runs a program. It changes nothing if it fails, or if it needs keys that must be read first. It
- * has found these empty, so its result does not count.
+ * Runs a program. Its writes are undone if it fails, or if it needs keys that are not loaded yet:
+ * it has seen these keys as absent, so its result does not count.
  */
 export function runIn(
   view: TransactionView,

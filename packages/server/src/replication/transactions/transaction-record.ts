@@ -11,7 +11,8 @@ import {
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../paxos/operations/advance'
 
-// Operations on a transaction's record, whose format is in the package `protocol`.
+// Atomic operations on a transaction record, the key in which a transaction commits. A node that
+// finds a stale lock *bars* (aborts) its transaction there. The package `protocol` has the format.
 
 /** @param nodeId In hex digits. */
 export function recordKeyOf(nodeId: string, slot: number, keyspaceId = 0): Buffer {
@@ -23,7 +24,7 @@ export function recordKeyOf(nodeId: string, slot: number, keyspaceId = 0): Buffe
   ])
 }
 
-/** Whether another node may have removed locks of a transaction that is not committed. */
+/** Whether a transaction is aborted, so that another node may have removed its locks. */
 export function isBarred({ barred }: TransactionRecord, transaction: StampText): boolean {
   return momentOf(transaction) <= barred
 }
@@ -41,10 +42,7 @@ export function renewing(transaction: StampText) {
   }
 }
 
-/**
- * @returns an operation that commits a transaction, unless it is barred. Its result is whether the
- * transaction takes place.
- */
+/** @returns an operation that commits a transaction unless it is barred, and yields true if so. */
 export function committing(transaction: StampText, writes: readonly KeyWrite[]) {
   invariant(writes.length > 0, 'only a transaction that writes is committed')
   return (keyState: KeyState): Effect => {
@@ -74,10 +72,7 @@ export function barring(transaction: StampText) {
   }
 }
 
-/**
- * @returns an operation that removes a transaction's writes from the record. Use it once all keys
- * have them.
- */
+/** @returns an operation that removes a transaction's writes, once all keys have their values. */
 export function emptying(transaction: StampText) {
   return (keyState: KeyState): Effect => {
     const record = decodeTransactionRecord(keyState)

@@ -12,7 +12,6 @@ import {
 import type { ElementSession } from '../headers/element-session'
 import type { KeyState } from '../paxos/operations/advance'
 
-/** The state of a key, as a transaction reads it. */
 export type FoundKey = Pick<KeyState, 'value' | 'changed'>
 
 /** A key as it was read, and its new value. */
@@ -22,12 +21,12 @@ export interface SeenKey extends FoundKey {
   readonly isLocalRead: boolean
   /** The new value. Undefined: it is unchanged; null: the key is deleted. */
   readonly next: StoredValue | null | undefined
-  /** The number of the program that has given it the new value. */
+  /** The number of the program that wrote `next`. */
   readonly changedBy?: number
 }
 
 const ABSENT: FoundKey = { value: undefined, changed: NO_STAMP }
-/** A program finds this in place of a stamp for a key that it has changed itself. */
+/** A program sees this in place of the stamp of a key that it has changed itself. */
 const OWN_CHANGE: StampText = ''
 
 /** The limit for what one transaction may read. */
@@ -50,8 +49,8 @@ export function transactionLimitsOf(tuning: Tuning): TransactionLimits {
 }
 
 /**
- * The limit for writes is checked when a program has ended, because it may delete what it has
- * written. It is stopped earlier if it has written this many times as much.
+ * The write limit is checked when a program has ended, because the program may delete what it has
+ * written. A program is stopped earlier if it has written this many times the limit.
  */
 const UNCHECKED_FACTOR = 4
 
@@ -59,13 +58,14 @@ const UNCHECKED_FACTOR = 4
 export type LocalRead = (key: Buffer, name: string) => FoundKey | undefined
 
 /**
- * The keys that the transactions of a batch read and write, as if there were no others. A key that
- * has not been loaded, and cannot be read immediately from this node's replica, is found empty and
- * added to `missing`. The program's result does not count then.
+ * The keys that the transactions of a batch read and write, isolated from all other transactions. A
+ * *program* is the body of one transaction. A key that has not been loaded, and cannot be read
+ * immediately from this node's replica, appears absent and is added to `missing`. The program's
+ * result does not count then.
  *
  * A new value gets its stamp when the batch is committed. So a program that asks for the stamp of
  * an earlier program's value is stopped, and runs again in the next batch. Rejected: a provisional
- * stamp. Programs keep stamps for later transactions, order them, and send them to clients.
+ * stamp, because programs keep stamps for later transactions, order them, and send them to clients.
  */
 export class TransactionView {
   readonly missing = new KeyMap<Buffer>()
@@ -104,8 +104,9 @@ export class TransactionView {
   }
 
   /**
-   * Treats the values that have expired by now as absent. Locks do not stop expiry, so of keys that
-   * expire together, those that were read first would otherwise still be there.
+   * Treats the values that have expired by `wallMs` as absent. Keys are locked and read at
+   * different times. Of keys that expire together, those read first would otherwise still seem to
+   * exist.
    */
   expire(wallMs: number): void {
     for (const [name, seen] of this.seen) {
@@ -213,7 +214,6 @@ export class TransactionView {
     invariant(this.writtenBytes === 0, 'a view that was reset has no writes')
   }
 
-  /** Keys with a new value. */
   get written(): readonly SeenKey[] {
     return [...this.seen.values()].filter(isWritten)
   }
@@ -231,14 +231,14 @@ class UncommittedKey implements FoundKey {
     private readonly view: TransactionView,
   ) {}
 
-  /** Stops the program. */
+  /** Throws, which stops the program: the stamp is not known before the commit. */
   get changed(): StampText {
     this.view.lacksStamp = true
     throw new Error('the key gets its stamp when the batch is committed')
   }
 }
 
-/** To delete a key that does not exist, nothing is written. */
+/** Whether a key must be written. Deleting a key that does not exist writes nothing. */
 function isWritten({ next, value }: SeenKey): boolean {
   return next !== undefined && (next !== null || value !== undefined)
 }

@@ -34,30 +34,32 @@ import {
 
 /**
  * Makes all writes of a transaction take effect at the same moment, by a two-phase commit. Each
- * step is a SERIAL operation on a single key, so replicas need to know nothing of transactions but
- * locks.
+ * step is a SERIAL (Paxos) operation on a single key, so replicas need to know nothing of
+ * transactions but locks. The outcome is decided in a *transaction record*, a key that belongs to
+ * the coordinating node (`record-slots.ts`). Another node aborts a transaction by *barring* it
+ * there.
  *
  * 1. Lock. Each key to be written is locked, if it is still as it was read. No other write can
  *    change it from then on.
  * 2. Check. Each key that was only read must still be as it was read. So there was a moment at
  *    which all keys together were as the transaction has read them.
- * 3. Commit. The new values are written to this node's transaction record. At this moment the
- *    transaction takes place, unless another node has barred it in the record before.
+ * 3. Commit. The new values are written to the transaction record. At this moment the transaction
+ *    takes effect, unless another node has barred it before.
  * 4. Unlock. Each key gets its new value and loses its lock. Then the record can be used again.
  *
  * If this node is lost before step 3, a node that waits for one of the keys bars the transaction,
- * and removes the lock. If it is lost after step 3, that node does step 4 for the key instead.
+ * and removes the lock. If this node is lost after step 3, the waiting node does step 4 for that
+ * key.
  *
  * A transaction that writes a single key and has read no other is one SERIAL operation. Keys are
  * locked before they are read only after several attempts have failed (`hold`), because that takes
  * two rounds for each key, and keeps others waiting.
  *
  * A lock proves nothing by itself, because another node may remove it at any time. Only the record
- * shows that none was removed. So a transaction that has locked keys and writes nothing reads its
- * record in place of step 3.
+ * shows that no lock was removed. So a transaction that has locked keys and writes nothing reads
+ * its record in place of step 3.
  */
 
-/** The parts of the node that a two-phase commit uses. */
 export interface CommitPorts {
   readonly timers: Timers
   readonly random: Random
@@ -72,12 +74,12 @@ export interface HeldKeys {
   readonly slots: RecordSlots
   readonly slot: RecordSlot
   readonly transaction: StampText
-  /** Includes keys whose lock has an unknown outcome. */
+  /** Includes keys for which it is unknown whether locking succeeded. */
   readonly keys: Map<string, Buffer>
   readonly renewal: LockRenewal
 }
 
-/** A transaction that takes place. */
+/** A transaction that has committed. */
 export interface CommitResult {
   /** Resolves once all keys have the new values: from then on all reads see them. */
   readonly applied: Promise<void>
@@ -94,12 +96,11 @@ export class KeyFailure extends Error {
 }
 
 const ALREADY_APPLIED: CommitResult = { applied: Promise.resolve() }
-/** The next attempt waits at most this long until the locks of the one before are removed. */
+/** The next attempt waits at most this long for the previous attempt's locks to be removed. */
 const UNLOCKING_MS_MAX = 500
 const ATTEMPT_MS = 5_000
 const REST_MS = 64
 
-/** See the steps at the top of this file. */
 export class TwoPhaseCommit {
   private readonly running = new Set<StampText>()
   private readonly locks: KeyLocks
@@ -186,8 +187,9 @@ export class TwoPhaseCommit {
   }
 
   /**
-   * @param decide Called before anything can take effect. Returns whether it still may.
-   * @returns undefined if another change came between. Nothing has taken effect then.
+   * Commits the view's writes. @param before The keys that `hold` has locked, if it was called.
+   * @param decide Called before anything can take effect. Returns false to abort.
+   * @returns undefined after a conflict with another write. Nothing has taken effect then.
    * @throws KeyFailure, CassioError.
    */
   async commit(
@@ -199,8 +201,8 @@ export class TwoPhaseCommit {
     const { written, read } = view
     if (before === undefined) {
       if (written.length === 0) {
-        // A single key that was read from a majority needs no check. Several keys must have had
-        // their states at the same moment, and so must a header and its elements.
+        // A single key that was read from a majority needs no check. Several keys must have had the
+        // values that were read at one moment, and so must a collection's header and its elements.
         const isOne = read.length < 2 && view.elements?.isUsed !== true
         const isKnown = isOne && read.every(({ isLocalRead }) => !isLocalRead)
         const isWhole =
@@ -218,7 +220,7 @@ export class TwoPhaseCommit {
     const held = before ?? (await this.begin(keyspaceId, deadlineMs))
     const { slots, slot, transaction, keys, renewal } = held
     if (written.length > 0 && ![0, keyspaceId].includes(keyspaceIdOfKey(slot.key))) {
-      // Keys of another keyspace were found after the locks were taken. A later attempt knows them.
+      // The record was chosen before keys of another keyspace were found. A retry knows these keys.
       await this.giveUp(held)
       return undefined
     }
@@ -233,7 +235,7 @@ export class TwoPhaseCommit {
     try {
       const lock = { transaction, recordKey: slot.key }
       const hasMajority = this.hasMajority(toCheck, deadlineMs, renewal)
-      // A failure counts once all locks have been answered.
+      // A failure is thrown below, after all lock requests have been answered.
       hasMajority.catch(() => {})
       const isWhole =
         (await this.lockAll(toLock, lock, deadlineMs, held)) &&
@@ -251,7 +253,7 @@ export class TwoPhaseCommit {
     return isDone ? { applied: this.finish(held, writes) } : undefined
   }
 
-  /** @param keyspaceId That of the record. */
+  /** Borrows a transaction record in this keyspace, and names the new transaction. */
   private async begin(keyspaceId: number, deadlineMs: number): Promise<HeldKeys> {
     const slots = this.slotsOf(keyspaceId)
     const slot = await slots.take(deadlineMs)
@@ -291,7 +293,7 @@ export class TwoPhaseCommit {
     void emptied.then(() => slots.giveBack(slot))
   }
 
-  /** Removes the locks. The transaction will not take place: only this node could commit it. */
+  /** Aborts the transaction by removing its locks. Only this node could have committed it. */
   async giveUp({ slots, slot, transaction, keys }: HeldKeys): Promise<void> {
     slots.giveBack(slot)
     const unlocked = Promise.all(
@@ -308,7 +310,7 @@ export class TwoPhaseCommit {
     const isDone = await this.serial.run(
       key,
       (keyState) => {
-        // The round may have brought a new map. The transaction must then check its keys again.
+        // The round may have brought a new cluster map. The retry checks the keyspaces again.
         if (this.serial.keyspaces !== keyspaces) return { result: false }
         const isSame =
           keyState.changed === changed && (keyState.value === undefined) === (value === undefined)
@@ -330,7 +332,7 @@ export class TwoPhaseCommit {
     try {
       const locking = (key: SeenKey) => this.locks.lock(key, lock, deadlineMs).then(renewal.onStep)
       const outcomes = await all(written, locking)
-      // A round that unlocks such a key would only disturb the transaction that has won it.
+      // Refused keys need no unlock: its round would only disturb the transaction that won the key.
       for (const [i, { key }] of written.entries()) {
         if (outcomes[i] === 'refused') keys.delete(nameOf(key))
       }
@@ -373,8 +375,8 @@ export class TwoPhaseCommit {
   }
 
   /**
-   * Commits, and after a failure reads the record until the outcome is known, or until the node
-   * stops. In that case the keys stay locked.
+   * Step 3. After a failure, retries `outcomeOf` until the outcome is known or the node stops. If
+   * the node stops, the keys stay locked.
    */
   private async decide(
     { slots, slot, transaction }: HeldKeys,
@@ -382,7 +384,8 @@ export class TwoPhaseCommit {
     deadlineMs: number,
   ): Promise<boolean> {
     const step = this.step('transaction commit', writes)
-    // The record's own key outlives the transaction, so another view of it carries the span.
+    // A span is attached to a key's buffer. The record's key outlives the transaction, so the span
+    // goes to a new view of that buffer.
     const record = step === undefined ? slot : { ...slot, key: slot.key.subarray() }
     step?.span.carry(record.key)
     try {
@@ -414,7 +417,7 @@ export class TwoPhaseCommit {
     await Promise.all(writes.map(({ key, value }) => this.locks.unlock(key, transaction, value)))
   }
 
-  /** Returns a name that is later than those of all earlier transactions of this node. */
+  /** Returns a transaction id: a stamp later than those of this node's earlier transactions. */
   private newName(): StampText {
     const nowMs = Math.floor(this.ports.stamper.hybridMs)
     if (nowMs > this.lastMs) {
@@ -435,8 +438,9 @@ export class TwoPhaseCommit {
 }
 
 /**
- * Returns the keyspace for the record of a transaction on these keys. If they lie in several, it is
- * keyspace 0: any other may be purged while the rest still has locks, and needs the record.
+ * Returns the keyspace for the record of a transaction on these keys. If the keys lie in several
+ * keyspaces, the record goes to keyspace 0: any other keyspace may be purged while the remaining
+ * ones still have locks that need the record.
  */
 function recordKeyspaceFor(keys: readonly Buffer[]): number {
   const id = keys.length === 0 ? 0 : keyspaceIdOfKey(keys[0]!)

@@ -49,37 +49,39 @@ import {
 import { type RecordedChange, Recorder } from './recorder'
 import { isChangesCursor } from './watch-calls'
 
-/** The usual limit for all recorders together. */
+/** The default memory limit for the recorded changes of all filters together. */
 const BYTES_MAX = 16 * 1024 * 1024
 /** A recorded change takes this much memory besides its cell. */
 const OVERHEAD_BYTES = 100
 /** Larger cells are kept without their values, which are read when they are needed. */
 export const JOURNAL_CELL_BYTES_MAX: number = 64 * 1024
 /**
- * If no node has asked for the changes of a filter in this time, they are no longer recorded. A
- * node that follows them asks all the time.
+ * A filter's changes are no longer recorded if no node has asked for them in this time. A node that
+ * follows the filter polls continuously.
  */
 const LIFE_MS = 60_000
-/** A request is held for at most this long. */
+/** A long poll is held for at most this long. */
 export const WAIT_MS_MAX = 10_000
 const RECORDERS_MAX = 10_000
-/** The names of filters may take this many times that limit. Each is kept about three times. */
+/** Filter names may total this many times `bytesMax`. Each is in memory about three times. */
 const NAMES_FACTOR = 2
 /**
- * An atomic operation that changes nothing writes its key's cell again. If the last real change is
- * older than this, it is not reported.
+ * An atomic operation that changes nothing still rewrites its key's cell. Such a write is not
+ * recorded if the key's last real change is older than this.
  */
 const RECENT_MS = 60_000
 
 /**
- * Records the writes that this node takes as a replica, for nodes that follow changes. Nothing is
- * recorded while there are none. Changes are in the order in which they have become durable here.
- * Cells that are only copied from other replicas are not recorded, but see `noteCopies`.
+ * Records the writes that this node stores as a replica, so that the feeds (`feed.ts`) of any node
+ * can poll for them. Each followed filter (a key or prefixes) has its own journal in memory, a
+ * `Recorder`; without followers nothing is recorded. Changes are in the order in which they became
+ * durable here. Cells that repair copies from other replicas are not recorded, but see
+ * `noteCopies`.
  */
 export class ChangeJournal {
   /** Whether anything is to be recorded. Checked before each write. */
   isWatched = false
-  /** Notices when keys expire, while a node asks for that. */
+  /** Notices when keys expire. It is active only while some node follows expiries. */
   expiries: ExpiryWatch | undefined
   view: ClusterView | undefined
   private readonly recorders = new KeyMap<Recorder>()
@@ -107,8 +109,9 @@ export class ChangeJournal {
   ) {}
 
   /**
-   * Returns a sink to use instead of `sink`. It also records the write, once that is durable. That
-   * includes a lock: its round may also have changed the key, or decided on an earlier proposal.
+   * Returns a sink to use instead of `sink`, which also records the write once it is durable. A
+   * cell that locks its key is recorded too: its Paxos round may also have changed the key, or
+   * decided an earlier proposal.
    */
   noting(
     mode: WriteMode,
@@ -126,7 +129,7 @@ export class ChangeJournal {
     if (change === undefined) return sink
     return {
       onWritten: (token, newest, newestAt) => {
-        // If there is a newer version, that one has been reported, or was there before.
+        // If the store has a newer version, that was recorded, or is older than the journal.
         if (newest === undefined) this.add(recorders, change)
         sink.onWritten(token, newest, newestAt)
       },
@@ -152,7 +155,7 @@ export class ChangeJournal {
   }
 
   /**
-   * Feeds still ask for a while after the node has begun to stop. A timer would outlive the node.
+   * Feeds keep polling while the node stops, and the timer of a poll would outlive the node.
    * @throws CassioError CASSIO_CLOSED.
    */
   checkOpen(): void {
@@ -160,8 +163,8 @@ export class ChangeJournal {
   }
 
   /**
-   * Returns the recorder of a filter, and begins one if there is none.
-   * @param proposed See `ChangesParams.name`. It is ignored unless it is valid.
+   * Returns the recorder of a filter, and creates it if there is none.
+   * @param proposed The name for a new journal: see `ChangesParams.name`. Ignored unless valid.
    */
   recorderFor(filter: KeyFilter | ExpiryFilter, proposed?: unknown): Recorder {
     const name = filterName(filter)
@@ -187,8 +190,8 @@ export class ChangeJournal {
   }
 
   /**
-   * Notes that a comparison has brought these cells from another datacenter. They may be millions,
-   * so each journal gets only one entry for them.
+   * Records that repair has copied these cells from another datacenter. There may be millions, so
+   * each journal gets only one entry for them.
    */
   noteCopies(cells: readonly Buffer[]): void {
     if (!this.isWatched) return
@@ -204,7 +207,7 @@ export class ChangeJournal {
     }
   }
 
-  /** Ends some journals. Their followers learn that changes may be missing. */
+  /** Ends the matching filters' journals. Their followers learn that changes may be missing. */
   forgetFilters(isMeant: (filter: KeyFilter) => boolean): void {
     for (const [name, recorder] of this.recorders) {
       const key = keyOfFilterName(name)
@@ -235,7 +238,7 @@ export class ChangeJournal {
     return new Promise((resolve) => {
       const forget = recorder.onNextChange(() => {
         timer.cancel()
-        // All changes of this turn are returned together.
+        // Waits for the end of this event-loop turn, to return all its changes together.
         this.timers.soon(resolve)
       })
       const timer = this.timers.after(waitMs, () => {
@@ -272,7 +275,7 @@ export class ChangeJournal {
     if (exact !== undefined) found.push(exact)
     for (const length of this.prefixLengths) {
       if (length > key.length) break
-      // A prefix belongs to keyspace 0 unless it begins with the bytes of another.
+      // A prefix too short to name a keyspace matches only keys of keyspace 0.
       if (length < KEYSPACE_PREFIX_BYTES && isKeyspaceKey(key)) continue
       const recorders = this.byPrefix.get(name.slice(0, length))
       if (recorders !== undefined) found.push(...recorders)
@@ -356,7 +359,7 @@ export function bareCellOf(key: Buffer): Buffer {
   return cell
 }
 
-/** Whether this node takes no part in a key's rounds, and so gets only decided cells. */
+/** Whether this replica is outside the key's home datacenters, and so gets only decided cells. */
 function isOutsideHome(view: ClusterView, key: Buffer): boolean {
   const row = rowOfKey(view, key)
   return seatsAmong(row, ~electorsOf(view, row)).includes(view.ownIndex)
@@ -366,7 +369,7 @@ export function newJournalName(random: Random): string {
   return random.bytes(8).toString('hex')
 }
 
-/** @returns a copy of the cell as users see it. Undefined if it contains nothing new. */
+/** @returns the journal entry for a cell; undefined if the cell only repeats an old change. */
 function recentChangeIn(
   cell: Buffer,
   at: number,
@@ -383,7 +386,8 @@ function recentChangeIn(
     const ageMs = stampMs(cell, at + CELL_STAMP_AT) - stampMs(plain, CELL_STAMP_AT)
     if (ageMs > RECENT_MS) return undefined
     const ballot = stampText(cell, at + CELL_STAMP_AT)
-    // See `SerialAccept.parent` for a round that names its own ballot.
+    // A round that rewrites an earlier version counts as late, unless it names its own ballot as
+    // the parent: see `Step.parent`.
     const isAgain =
       parent !== ballot && momentOf(ballot) !== momentOf(stampText(plain, CELL_STAMP_AT))
     marks |= ChangeMark.atomic | (isAgain ? ChangeMark.late : 0)
@@ -397,7 +401,7 @@ function recentChangeIn(
   return { cell: cellWithoutValue(plain, 0), marks: marks | ChangeMark.valueless, round }
 }
 
-/** Copies a header's cell without summary and changes. Feeds need only its type and size. */
+/** Copies a large collection's header cell up to its summary. Feeds need only type and size. */
 function withFixedPart(cell: Buffer): Buffer {
   const size = Math.min(cell.length, cellBytes(cellKeyLength(cell, 0), HeaderField.summary))
   const copy = Buffer.from(cell.subarray(0, size))
@@ -410,9 +414,9 @@ const PAGE_BYTES = 16 * 1024
 const SHARED_BYTES_MAX = PAGE_BYTES / 8
 
 /**
- * The memory of recorded changes. A small buffer from Node's pool keeps 8 KiB alive, which would
- * let a journal hold fifty times its limit. Changes are dropped in the order in which they came, so
- * pages that only they share become garbage one after the other.
+ * Allocates the memory of recorded changes. A small buffer from Node's pool keeps 8 KiB alive,
+ * which would let a journal hold fifty times its limit. These pages hold only changes, which are
+ * dropped oldest first, so the pages become garbage one after the other.
  */
 class JournalPages {
   private page = Buffer.alloc(0)

@@ -23,7 +23,7 @@ export interface UncertainChange {
   readonly replicas: Replicas
 }
 
-/** A question about one key: see `KeyVersions.ask`. */
+/** A request to read one key, to settle its pending versions: see `KeyVersions.ask`. */
 export interface KeyQuestion extends Question {
   readonly versions: KeyVersions
 }
@@ -38,24 +38,28 @@ export interface ChangeVotesOptions {
 }
 
 /**
- * A key is remembered for this long after its last change, because an atomic operation may write it
- * again.
+ * A key is remembered for this long after its last change, because a Paxos round may write the same
+ * version again.
  */
 const MEMORY_MS = 60_000
 
 /**
- * Merges the changes that replicas show into one order: each version once, and the versions of a
- * key in the order of their stamps. `KeyVersions` has the rules for one key. This class remembers
- * the keys that have changed lately, and sorts out old changes of others. Pure.
+ * Merges the changes from the replicas' journals into one stream: each version once, and the
+ * versions of a key in the order of their stamps. `KeyVersions` has the rules for one key. This
+ * class keeps a `KeyVersions` for each key that has changed lately. For any other key it decides
+ * whether a change is new, was reported before, or is in doubt and must be checked by a read. Pure.
  */
 export class ChangeVotes {
-  /** The owner must look up whether these changes are still the current versions. */
+  /** Changes that the feed must read, and pass to `confirm` if they are still current. */
   doubts: UncertainChange[] = []
-  /** Set when an acknowledged change may have been dropped. The owner resets it. */
+  /** Set when an acknowledged change may have been dropped. The feed resets it. */
   hasGap = false
-  /** In the order of their last changes. */
+  /** The remembered keys, in the order of their last changes. */
   private readonly keys = new KeyMap<KeyVersions>()
-  /** The keys with versions that wait, and those with one that came before the last checkpoint. */
+  /**
+   * The keys with pending versions. `unsettled` has those with a pending version that arrived
+   * before the last `checkpoint`.
+   */
   private readonly waiting = new Set<KeyVersions>()
   private unsettled = new Set<KeyVersions>()
   /** Late changes of keys that are not remembered, and the replicas that have shown them. */
@@ -71,12 +75,11 @@ export class ChangeVotes {
     this.late = new BoundedMap({ entriesMax: options.keysMax })
   }
 
-  /** Whether any changes wait for more replicas. */
   get isWaiting(): boolean {
     return this.waiting.size > 0
   }
 
-  /** Whether everything that was shown before the last `checkpoint` is reported or dropped. */
+  /** Whether all changes that were added before the last `checkpoint` are reported or dropped. */
   get isSettled(): boolean {
     return this.unsettled.size === 0
   }
@@ -87,7 +90,7 @@ export class ChangeVotes {
     this.unsettled = new Set(this.waiting)
   }
 
-  /** Adds a change that a replica has shown. @returns the changes to report now, in order. */
+  /** Adds a change from a replica's journal. @returns the changes to report now, in order. */
   add(change: ReplicaChange, replicas: Replicas, nowMs: number): readonly Change[] {
     const name = nameOf(change)
     if (!this.keys.get(name)?.knows(change.stamp) && !this.isUnreported(change)) {
@@ -102,7 +105,7 @@ export class ChangeVotes {
     return ready
   }
 
-  /** Call it if a doubted change is the current version of its key. @returns as `add`. */
+  /** Call it when a read has shown that one of `doubts` is current. @returns as `add`. */
   confirm({ change, replicas }: UncertainChange, nowMs: number): readonly Change[] {
     const versions = this.touch(nameOf(change), replicas, nowMs)
     versions.addCurrent(change, this.age, nowMs)
@@ -110,8 +113,8 @@ export class ChangeVotes {
   }
 
   /**
-   * Call it when enough replicas have shown everything that they had taken by `untilMs`. Then no
-   * unknown write can have been acknowledged before the changes that had arrived by that time.
+   * Call it when enough replicas have sent their journals up to `untilMs`. A change that had
+   * arrived by then need not wait any longer: no write that was acknowledged before it is unknown.
    * @returns as `add`.
    */
   complete(untilMs: number, nowMs: number): readonly Change[] {
@@ -121,7 +124,7 @@ export class ChangeVotes {
     })
   }
 
-  /** Returns keys that must be read, because a version has had no verdict since `beforeMs`. */
+  /** Returns keys that must be read, because a version has been pending since before `beforeMs`. */
   ask(beforeMs: number, countMax: number): readonly KeyQuestion[] {
     const questions: KeyQuestion[] = []
     for (const versions of this.waiting) {
@@ -138,20 +141,22 @@ export class ChangeVotes {
     return this.take(question.versions, nowMs)
   }
 
-  /** Whether it is certain that a change of a key that is not remembered is new to the watchers. */
+  /** For a key that is not remembered: whether the change is certainly new to the watchers. */
   private isUnreported({ stamp, isLate, isAtomic }: ReplicaChange): boolean {
     const ms = stampTextMs(stamp)
     if (ms <= this.floorMs) return false
-    // A round that finds a proposal on one replica decides it by writing it again.
+    // A late atomic change may still be new: a round that finds a proposal on one replica decides
+    // it by writing it again.
     return (
       !isLate || (isAtomic === true && ms >= Math.max(this.options.sinceMs, this.options.resumedMs))
     )
   }
 
   /**
-   * Whether a late change may be unreported. If only one replica takes it late, because it was
-   * away, the others have shown it in time. So it must reach two replicas late, or the key's only
-   * replica. A write that was held up in another datacenter is new here, however old it is.
+   * Whether a late change, such as a hint, may not have been reported yet. If only one replica
+   * stores it late, because that replica was down, the other replicas have shown it in time. So it
+   * must reach two replicas late, or the key's only replica. A write that was held up in another
+   * datacenter is new here, however old it is.
    */
   private mayBeUnreported(key: string, change: ReplicaChange, replicas: Replicas): boolean {
     const { replica, stamp, mayBeFromAfar = false } = change
@@ -162,7 +167,7 @@ export class ChangeVotes {
     const shown = this.late.get(name) ?? new Set()
     if (shown.has(replica)) return false
     this.late.set(name, shown.add(replica))
-    // A read may miss it until a majority has it.
+    // A write from another datacenter is checked again at a majority: earlier reads may miss it.
     return shown.size === Math.min(factor, 2) || (mayBeFromAfar && shown.size === quorum(factor))
   }
 

@@ -1,22 +1,22 @@
 import { CassioError, type ChangesCursor, pack, unpack } from '@cassiopeia/protocol'
 
 /**
- * The cursor of a watch, which the API calls `place`: how far it has followed the journal of each
- * node, by the node's id.
+ * The cursor of a watch, which the API calls `place`: the position that the watch has reached in
+ * each node's journal of changes, by node id. With it, any node can continue the watch.
  */
 export interface WatchCursor {
   /** Changes with older stamps are not reported. */
   readonly sinceMs: number
   readonly nodes: ReadonlyMap<string, ChangesCursor>
   /**
-   * From feature level 2 on: `nodes` has all members that a prefix's feed follows, or exactly the
-   * replicas that the feed needs: those of a key, or of datacenters that are changing.
-   * Those that have not answered yet have `UNANSWERED`.
+   * Which nodes `nodes` lists, from feature level 2 on. 'all': every member that the feed of a
+   * prefix follows. 'key': exactly the replicas that the feed needs, those of one key or of
+   * datacenters that are changing. A node that has not answered yet has the position `UNANSWERED`.
    */
   readonly scope?: 'all' | 'key' | undefined
-  /** Only in a decoded cursor: members that it does not list are at the start of this journal. */
+  /** Only in a decoded cursor: a journal name. Unlisted members are at that journal's start. */
   readonly unlisted?: string
-  /** Lets a feed find out which nodes have left and whether rows have moved since. */
+  /** Lets a feed find out which nodes have left and whether partitions have moved since. */
   readonly membership?: Membership | undefined
 }
 
@@ -25,15 +25,15 @@ export interface Membership {
   /** The number of nodes that had ever left, and whose journals the feed no longer needed. */
   readonly departed: number
   /**
-   * The oldest map whose replicas may have acknowledged a write that the feed had not seen. A
-   * cursor with a scope has `EARLY_EPOCH` instead if that map was below feature level 2.
+   * The epoch of the oldest cluster map whose replicas may have acknowledged a write that the feed
+   * had not seen. A cursor with a `scope` has `EARLY_EPOCH` if that map was below feature level 2.
    */
   readonly epoch: number
 }
 
-/** A row with this version has never moved. */
+/** The epoch of the first cluster map. A partition with this version has never moved. */
 export const FIRST_EPOCH = 1
-/** Stands for any map that does not record changes of factors. */
+/** Stands for any cluster map that does not record changes of replication factors. */
 export const EARLY_EPOCH = 0
 
 /** Stands for the position in the journal of a member that has not answered yet. */
@@ -43,29 +43,28 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  * Cursors as text. Clients keep this text and return it, and need not understand it. Browsers send
  * it in a header, so it must be short even in a large cluster.
  *
- * The text is base64url of:
+ * The text is base64url of one of these forms:
  *
  *   long    MessagePack [1, sinceMs, [[node id, journal, number], …]]: 81 characters for each node.
- *           Release 0.1 reads no other.
+ *           Release 0.1 reads no other form.
  *   short   u8 2, f64 sinceMs, and for each node the first 5 bytes of its id, the first 4 of its
- *           journal, and the number, 7 bits a byte, the lowest first: 14 to 16 characters.
- *   key     the same with u8 3, for the scope 'key'.
- *   sparse  the same with u8 4, for the scope 'all', and with 4 bytes of a journal's name before
+ *           journal's name, and the number as a varint (LEB128): 14 to 16 characters for each node.
+ *   key     like short with u8 3, for the scope 'key'.
+ *   sparse  like short with u8 4, for the scope 'all', and with 4 bytes of a journal's name before
  *           the nodes. Nodes that are at the start of a journal with that name are left out.
- *   dated   a sparse one with u8 6, and with its `Membership` after that name: u32 and u32.
- *   counted the same with u8 5, and an unused byte in place of the epoch. It is only read.
+ *   dated   like sparse with u8 6, and with the `Membership` after that name: u32 and u32.
+ *   counted like dated with u8 5, and an unused byte in place of the epoch. It is never written.
  *
- * The first three forms have their `Membership` where releases up to 0.4.0 overlook it. A long
- * cursor has [departed, epoch] as a fourth item. A short one lists its first node twice, and the
- * first of these entries has the epoch in place of the journal, and `departed` as its number.
+ * The first three forms store their `Membership` where releases up to 0.4.0 overlook it. A long
+ * cursor has [departed, epoch] as a fourth item. A short or key cursor lists its first node twice;
+ * the first of these entries has the epoch in place of the journal, and `departed` as its number.
  *
- * The feed that first asks for a filter gives its journals on all members the same name. So a
- * sparse cursor lists only journals that have shown a change, or have begun at another time.
- * Nothing is lost by that: after a restart a node's journal has another name, and the feed notices
- * the loss.
+ * The feed that first asks for a filter gives the filter's journals on all members the same name.
+ * So a sparse cursor lists only journals that have had a change, or were begun at another time.
+ * That hides no loss: after a restart a node's journal has another name, which the feed notices.
  *
- * A short cursor has only the beginning of each node id, which `withWholeIds` completes, and of
- * each journal's name, by which the journal recognises itself.
+ * All forms but the long one have only the beginning of each node id, which `withWholeIds`
+ * completes, and of each journal's name, which suffices for `isSameJournal`.
  */
 const LONG = 1
 const SHORT = 2
@@ -89,7 +88,7 @@ export function encodeCursor(cursor: WatchCursor, areShortKnown: boolean): strin
   const { sinceMs, membership } = cursor
   const counts = membership === undefined ? [] : [[membership.departed, membership.epoch]]
   const text = pack([LONG, sinceMs, entries, ...counts]).toString('base64url')
-  // A longer one would not fit into a header.
+  // A long cursor of this size would not fit into an HTTP header.
   return text.length > LONG_CHARACTERS_MAX ? encodeShort(cursor) : text
 }
 
@@ -119,7 +118,7 @@ function encodeShort({ sinceMs, nodes, scope, membership }: WatchCursor): string
   return Buffer.concat(parts).toString('base64url')
 }
 
-/** The beginning of the name that most journals without a change have. */
+/** The most common name, shortened, among the journals that have had no change. */
 function commonestUnchanged(cursors: Iterable<ChangesCursor>): string {
   const counts = new Map<string, number>()
   let commonest = UNANSWERED.journal
@@ -210,10 +209,10 @@ function sevenBitBytes(number: number): Buffer {
 }
 
 /**
- * Completes the node ids in a short cursor, and adds the members that a sparse one leaves out.
- * Nodes that have left the cluster are dropped, except from the cursor of a key, whose feed must
- * know that it cannot drain them. A shortened id that matches two members counts as such a node.
- * Changes may be missing then, and watchers get a gap.
+ * Completes the node ids in a short cursor, and adds the members that a sparse cursor leaves out.
+ * Nodes that have left the cluster are dropped, except with the scope 'key': that feed must know
+ * that it cannot read their remaining changes. A shortened id that matches two members counts as a
+ * node that has left. Changes may be missing then, and watchers get a gap.
  */
 export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): WatchCursor {
   const known = new Set(ids)
@@ -235,9 +234,7 @@ export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): Watch
   return { ...rest, nodes }
 }
 
-/**
- * Whether two names belong to the same journal. A short cursor has only the beginning of the name.
- */
+/** Whether two journal names are equal, allowing for the shortened names in short cursors. */
 export function isSameJournal(a: string, b: string): boolean {
   if (Math.min(a.length, b.length) < 2 * JOURNAL_BYTES) return false
   return a.startsWith(b) || b.startsWith(a)

@@ -15,7 +15,7 @@ import { rowOfKey } from './feed-scope'
 import { isCounted, type ReplicaChange, type Replicas } from './key-versions'
 import { factorOf, type WatchLevel } from './watched-replicas'
 
-/** Whether a comparison has copied cells from another datacenter to a member that counts. */
+/** Whether repair has copied cells from another datacenter to a replica in the watch's quorum. */
 export function hasCopies(
   view: ClusterView,
   replica: string,
@@ -32,7 +32,7 @@ export function hasCopies(
 
 /**
  * Decodes a member's answer to the call 'changes'. Each change comes with its key's replicas.
- * @param view Its rows must be no older than the member's.
+ * @param view This node's cluster map. Its placement must be at least as new as the member's.
  */
 export function* decodeChanges(
   view: ClusterView,
@@ -59,8 +59,8 @@ export function* decodeChanges(
     const row = rowOfKey(view, cellKey(cell, 0))
     const replicas = replicasOf(view, row, level)
     const isHolder = row.holders.includes(seat) && isCounted(replicas, replica)
-    // A node that is only joining the replicas counts in rounds, but may lack earlier changes.
-    // Other nodes may have been holders when they took the write.
+    // A joining node counts in Paxos rounds, but may lack earlier changes, so its plain writes are
+    // skipped. Other nodes that are no holders now may have been holders when they took the write.
     if (isAtomic === false && row.move?.joiner === seat) continue
     const isValueless = (mark & ChangeMark.valueless) !== 0
     const change = { cell, isValueless, replica, stamp, isAtomic, isLate, isHolder, ballot, parent }
@@ -68,7 +68,7 @@ export function* decodeChanges(
   }
 }
 
-/** Adds what is known of a change whose key has a scheme. */
+/** Adds the facts that matter for a key that is replicated across datacenters. */
 function inDatacenters(
   change: ReplicaChange,
   mark: number,
@@ -77,7 +77,7 @@ function inDatacenters(
 ): ReplicaChange {
   const mayBeFromAfar = (mark & ChangeMark.hinted) !== 0 && row.scheme!.length > 1
   if (!change.isAtomic || !avoidsHome(row, level)) return { ...change, mayBeFromAfar }
-  // An earlier home may have left a proposal here, on which only the present one can decide.
+  // This datacenter may have been the home, and hold a proposal that only the new home can decide.
   if ((mark & ChangeMark.decided) === 0) return { ...change, mayBeFromAfar, ballot: undefined }
   return { ...change, mayBeFromAfar, isDecided: true, ballot: change.stamp, parent: undefined }
 }

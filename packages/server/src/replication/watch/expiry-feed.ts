@@ -10,9 +10,9 @@ const RETRY_MS = 2_000
 const MEMBERS_CHECK_MS = 2_000
 
 /**
- * Reports the keys that expire in the whole cluster. Every member is asked for the expired keys
- * that it must report (`ExpiryWatch`). Unlike a change, an expiry is reported by one node only, so
- * it is lost if that node stops at this moment.
+ * Reports the keys that expire in the whole cluster, by polling every member for the expiries that
+ * its `ExpiryWatch` has noticed. Unlike a change, an expiry is reported by one node only, so it is
+ * lost if that node stops at that moment.
  */
 export class ExpiryFeed {
   /** Resolves when every member that answers has begun to report. */
@@ -62,7 +62,8 @@ export class ExpiryFeed {
     while (!this.isClosed && this.ports.view()?.everyone.includes(seat)) {
       if (next === undefined) await this.wait(RETRY_MS)
       if (!this.isClosed) next = await this.ask(seat, cursor)
-      // The journal outlasts a failed request, which may be due to another feed's shorter wait.
+      // The cursor survives a failure: the journal remains, and the request may have failed only
+      // because it shared a poll with a shorter timeout.
       cursor = next ?? cursor
     }
     this.followed.delete(seat)

@@ -31,17 +31,17 @@ const CELLS_AT_ONCE = 2_000
 const REST_FACTOR = 4
 const REST_MS_MIN = 5
 const RETRY_MS = 5_000
-/** If the watch is further behind than this, freeing the disk matters more than its events. */
+/** Compaction keeps unreported expired values at most this long: then disk space matters more. */
 const HOLD_MS_MAX = 10 * 60_000
 
 /**
- * Notices when keys that this node holds expire, while another node asks for that. Among the
- * replicas of a key, the first live one reports it. So each expiry is reported once, or perhaps
- * twice or not at all while nodes disagree on which of them are live.
+ * Notices when keys that this node holds expire, as long as some node follows expiries. The first
+ * live replica of a key reports its expiry. So each expiry is reported once, or perhaps twice or
+ * not at all while nodes disagree on which of them are live.
  *
  * 1. A search through the store, in small steps, finds the keys that already have an expiry.
- * 2. Every later write is passed to `note`, which adds its key if that expires.
- * 3. At its expiry, a key is looked up. It may have been written again, or deleted.
+ * 2. Every later write is passed to `note`, which adds the key if the write has an expiry.
+ * 3. When a key is due, it is read, because it may have been written again, or deleted.
  *
  * Only the keys that expire first are kept, as many as fit into a fixed amount of memory. Before
  * the others expire, the store is searched again.
@@ -51,12 +51,12 @@ export class ExpiryWatch {
   private report: ((key: Buffer) => void) | undefined
   private timer: Timer | undefined
   private timerMs = Number.POSITIVE_INFINITY
-  /** The current search through the store. */
+  /** Identifies the running search through the store, if any. */
   private search: symbol | undefined
   /** The current search looks for keys that expire at this time or later. */
   private searchSinceMs = 0
   private isReporting = false
-  /** The first expiry of the keys that are being looked up. */
+  /** The earliest expiry among the keys that are being looked up. */
   private lookupSinceMs = Number.POSITIVE_INFINITY
 
   constructor(
@@ -71,8 +71,8 @@ export class ExpiryWatch {
   }
 
   /**
-   * The time up to which merges may remove expired values: `passedMs`, or earlier if keys that have
-   * expired are not reported yet. They could not be found afterwards.
+   * The time up to which compaction may remove expired values: `passedMs`, or earlier while expired
+   * keys are still unreported, because these could not be found afterwards.
    */
   removableUntilMs(passedMs: number): number {
     if (!this.isActive) return passedMs
@@ -144,7 +144,7 @@ export class ExpiryWatch {
     this.arm()
   }
 
-  /** The partitions of the next keyspace that ends after this one. Undefined without a map. */
+  /** The partition range of the first keyspace at or after `partition`. Undefined without a map. */
   private spanFrom(partition: number): { first: number; end: number } | 'none' | undefined {
     const view = this.ports.view()
     if (view === undefined) return undefined

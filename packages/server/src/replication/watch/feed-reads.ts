@@ -10,7 +10,7 @@ import type { WatchLevel } from './watched-replicas'
 import type { FeedReads } from './watches'
 
 const READ_MS = 2_000
-/** The time for all elements of a collection, of which there may be a million. */
+/** The time allowed for reading all elements of a collection, which may have a million. */
 const ASSEMBLY_MS = 10_000
 
 export interface FeedReadsParts {
@@ -28,8 +28,9 @@ export interface FeedReadsParts {
 }
 
 /**
- * How a feed reads keys. One that follows a datacenter outside the home reads only there, so that
- * it goes on while the home is unreachable: see rule 10 of `KeyVersions`.
+ * Returns the functions by which a feed reads keys. A feed that follows a datacenter outside the
+ * home reads only there, so that it keeps working while the home datacenters are unreachable: see
+ * rule 10 in `key-versions.ts`.
  */
 export function feedReads(level: WatchLevel, parts: FeedReadsParts): FeedReads {
   const { serial, collections, time, view } = parts
@@ -48,7 +49,7 @@ export function feedReads(level: WatchLevel, parts: FeedReadsParts): FeedReads {
   }
 }
 
-/** Returns a key's newest cell, also if it is a tombstone; one without a stamp if it has none. */
+/** Reads a key's newest cell, even a tombstone. A missing key gives a tombstone without a stamp. */
 export function readVersion(
   parts: Pick<FeedReadsParts, 'reads' | 'time' | 'view'>,
   key: Buffer,

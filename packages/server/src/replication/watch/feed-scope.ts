@@ -15,43 +15,49 @@ import { type KnownMap, knownMapIn, knownMapOf, unseenSince } from './unseen-map
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
 
 /**
- * Decides which members a feed follows, and which of them must have shown their journals. Pure.
+ * Decides which members' journals a feed (`feed.ts`) follows, and which of them it must have read
+ * to be sure of every acknowledged write. Pure. A partition's *holders* are its present replicas,
+ * and its *row* is its entry in the cluster map. A *gap* tells watchers that changes may be
+ * missing.
  *
  * A feed of a prefix follows all members. So does a feed of one key below feature level 2. From
- * there on it follows the nodes that take the key's writes, and keeps up with moves by these rules.
- * A prefix with a whole hash tag counts as one key.
+ * that level on it follows only the key's replicas, and keeps up with moves by the rules below. A
+ * prefix with a whole hash tag lies in one partition, and counts as one key.
  *
- * 1. *A newcomer's journal begins with the feed's first request.* Until its move ends, the holders
- *    acknowledge every write, so nothing is lost. Later that is a loss like a restart, which the
- *    other replicas must make up for, or the watchers get a gap.
- * 2. *Former holders count until they are drained.* A write that only they have acknowledged was
- *    taken before the feed's map changed. So the feed needs witnesses among them, too, until it has
- *    seen all writes up to that time. Meanwhile its cursor lists them, and a newcomer does not show
- *    that no earlier version is missing.
+ * 1. *A newcomer's journal begins with the feed's first request.* Until the move ends, the holders
+ *    acknowledge every write, so nothing is lost. A journal that begins later has lost changes, as
+ *    after a restart: the other replicas must have shown them, or the watchers get a gap.
+ * 2. *Former holders count until they are drained.* They may be the only nodes with a write that
+ *    they acknowledged before the feed's map changed. So the feed also needs one member of each of
+ *    their quorums until it has seen all writes up to that time; then they are *drained*. Meanwhile
+ *    its cursor lists them, and a newcomer's journal is no evidence that no earlier version is
+ *    missing.
  * 3. *An answer from a member with a newer map waits for that map*, because the key may have
- *    replicas that the feed does not know. No move ends before a majority of the holders has its
- *    map.
- * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). One from
- *    an earlier time as a replica would lack the writes in between, without a sign.
- * 5. *The holders in maps that the feed has not seen count as former holders.* Its node may skip
- *    maps, and a cursor may be old. The node remembers the latest changes of the map. Without them,
- *    any quorum of the members may have taken a write, or any one if a factor may have changed. If
- *    the feed has not followed all members, the watchers get a gap in the second case. In the
- *    first, rule 4 protects a key: the replicas that have not joined were holders all the time.
- * 6. *If a row's quorum leaves the cluster, the watchers get a gap.*
+ *    replicas that the feed does not know. No move ends before a majority of the holders has the
+ *    map with that move.
+ * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). A journal
+ *    from its earlier time as a replica would silently lack the writes in between.
+ * 5. *The holders in maps that the feed has not seen count as former holders.* The feed's node may
+ *    skip maps, and a cursor may be old. The node remembers the latest changes of the map. If these
+ *    do not reach back far enough, any quorum of the members may have taken a write, or any single
+ *    member if a replication factor may have changed. If the feed has not followed all members, the
+ *    watchers get a gap in the second case. In the first case, rule 4 protects a key: the replicas
+ *    that have not joined were holders all the time.
+ * 6. *If a quorum of a partition's holders leaves the cluster, the watchers get a gap.*
  *
  * Rules 2 and 3 also apply to a feed that follows all members. Otherwise a newcomer could show a
  * later version first, a former holder could leave the cluster with changes that it has not shown,
  * or a lost journal could be judged by quorums that no longer hold.
- * Such a feed's cursor does not say what has moved. So after it has continued from one, any row may
- * have former holders until enough members have shown their journals (`movedAfterEpoch`).
- * The map does not say who those holders were, so any members count as such (`hasLostQuorum`).
- * Until the feed has caught up, its cursors keep the first one's `Membership`, so that a later feed
- * repeats that check.
  *
- * With datacenters, a feed follows only those that acknowledge writes at its level
- * (`WatchedReplicas`). These change when the home moves, or this node's datacenter begins or ceases
- * to count.
+ * The cursor of such a feed does not say what has moved. So when a feed resumes from that cursor,
+ * any partition may have former holders until enough members have shown their journals
+ * (`movedAfterEpoch`). The map does not say who those holders were, so any members count as such
+ * (`hasLostQuorum`). Until the feed has caught up, its cursors keep the `Membership` of the cursor
+ * that it resumed from, so that a later feed repeats that check.
+ *
+ * With datacenters, a feed follows only the datacenters that acknowledge writes at its consistency
+ * level (`WatchedReplicas`). These change when the home moves, or when this node's datacenter
+ * begins or ceases to count for consistency levels.
  */
 
 /** The replicas that acknowledged writes before a move. */
@@ -59,9 +65,9 @@ interface FormerHolders {
   readonly ids: readonly string[]
   readonly factor: number
   readonly isWitnessed: CoversWrites
-  /** The last map before the move that the feed has had. */
+  /** The last cluster map that the feed had before the move. */
   readonly since: KnownMap
-  /** Whether they concern only the rows that are newer than that map, and not all keys. */
+  /** Whether these holders matter only for the partitions whose rows are newer than `since`. */
   readonly isOfSomeRows: boolean
   /** When the feed learned that the key has other holders. */
   untilMs: number
@@ -72,12 +78,11 @@ type FoundHolders = Omit<FormerHolders, 'untilMs' | 'isDrained'>
 
 /** If former holders are not drained in this time, the watchers get a gap. */
 const DRAIN_MS_MAX = 15_000
-/** They are followed for at least this long, because rule 6 of `KeyVersions` may need them. */
+/** Former holders are followed at least this long: rule 6 of `KeyVersions` may need them. */
 const LINGER_MS = 5_000
 
-/** See the top of this file. */
 export class FeedScope {
-  /** Whether the feed has one partition or many. Undefined below feature level 2. */
+  /** 'key' if the feed covers one partition, 'all' if many. Undefined below feature level 2. */
   kind: WatchCursor['scope']
   /** The members to follow. It may name nodes that have left the cluster. */
   ids: ReadonlySet<string> = new Set()
@@ -87,9 +92,9 @@ export class FeedScope {
   private former: FormerHolders[] = []
   /** The latest newcomer, and the last epoch at which its move is known to have been under way. */
   private joiner: { readonly seat: number; readonly epoch: number } | undefined
-  /** The members that the cursor lists from which the feed continues, until it has a view. */
+  /** The members in the cursor that the feed resumes from. Cleared by the first `setView`. */
   private resumed: readonly string[] | undefined
-  /** Whether that cursor is of all members, and too few of them have shown their journals yet. */
+  /** Whether the feed resumes from a cursor of all members, and too few have been read yet. */
   private isCatchingUp = false
 
   constructor(
@@ -105,13 +110,13 @@ export class FeedScope {
     this.resumed = [...from.nodes.keys()]
   }
 
-  /** Which members the feed's cursor lists. While datacenters change, it must name each. */
+  /** The `scope` of the feed's cursor. While datacenters change, it is 'key' to list each node. */
   get cursorScope(): WatchCursor['scope'] {
     if (this.kind !== 'all') return this.kind
     return this.replicas!.isSettled && this.replaced.length === 0 ? 'all' : 'key'
   }
 
-  /** Undefined before the first view. */
+  /** The `Membership` for the feed's cursor. A new feed has none before its first `setView`. */
   get membership(): Membership | undefined {
     const { from, view } = this
     if (view === undefined) return from?.membership
@@ -134,7 +139,6 @@ export class FeedScope {
     this.from = undefined
   }
 
-  /** See `Membership`. */
   private get departed(): number {
     const { view } = this.replicas!
     const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
@@ -143,16 +147,17 @@ export class FeedScope {
   }
 
   /**
-   * Whether a write since the feed's first cursor may be in no journal that the feed can read. If
-   * nodes have left or rows have moved, the map no longer says which replicas could have
-   * acknowledged the write, so any quorum of nodes counts. If a factor may have changed, the size
-   * of that quorum is unknown too, and one node counts.
+   * Whether a write since the cursor that the feed resumes from may be in no journal that the feed
+   * can read. If nodes have left or partitions have moved, the map no longer says which replicas
+   * could have acknowledged the write, so any quorum of nodes could have. If a replication factor
+   * may have changed, the quorum's size is unknown too, so a single node could have.
    * @param unknown The number of members that are silent, or have lost changes.
    */
   hasLostQuorum(unknown: number): boolean {
     if (this.from === undefined) return false
     const replicas = this.replicas!
-    // Such a cursor names the former holders. With many partitions, it does not say of which.
+    // A cursor with the scope 'key' names the former holders. That suffices for one partition; with
+    // many partitions, it does not say which ones they held.
     if (this.from.scope === 'key' && replicas.isSingle) return false
     const known = knownMapIn(this.from)
     const { departed, hasSameFactors } = unseenSince(known, replicas)
@@ -163,12 +168,12 @@ export class FeedScope {
     return left + unknown >= (hasSameFactors ? quorum(factor) : 1)
   }
 
-  /** Whether the feed must notice when other members begin to acknowledge its writes. */
+  /** Whether the feed may follow only some members, and so must notice when replicas change. */
   get isNarrow(): boolean {
     return this.kind === 'key' || this.view?.hasDatacenters === true
   }
 
-  /** @returns whether former holders must be drained from now on. */
+  /** @returns whether the new map has left former holders that must be drained (rule 2). */
   setView(view: ClusterView, nowMs: number): boolean {
     const before = this.replicas
     const replicas = WatchedReplicas.of(view, this.filter, this.level)
@@ -176,7 +181,8 @@ export class FeedScope {
     if (featureLevelOf(view.map) >= FeatureLevel.sharedPolls) {
       this.kind = replicas.isSingle ? 'key' : 'all'
     }
-    // A cursor of all members names former holders if the feature level has narrowed the feed.
+    // A cursor of all members names former holders only if the feed now follows just one key's
+    // replicas, because the feature level has risen.
     if (this.isCatchingUp ? this.kind !== 'key' : !this.isNarrow) this.resumed = undefined
     const found = [this.formerHolders(before), this.unseenHolders(before)]
     const former = found.filter((holders) => holders !== undefined)
@@ -191,7 +197,10 @@ export class FeedScope {
     return former.length > 0
   }
 
-  /** Call it when the watchers get a gap. Former holders in another datacenter may be gone. */
+  /**
+   * Call it when the watchers get a gap. With datacenters, this also ends the wait for former
+   * holders, because their datacenter may be gone.
+   */
   onGap(): void {
     this.isGapDue = false
     if (this.view?.hasDatacenters !== true) return
@@ -201,7 +210,8 @@ export class FeedScope {
   /**
    * Applies rule 2.
    * @param seenMs The feed has seen every write that was acknowledged before this time.
-   * @returns 'gap' if former holders were given up; 'changed' if others are no longer needed.
+   * @returns 'gap' if former holders were given up undrained; 'changed' if some have been drained,
+   * or are no longer followed.
    */
   drain(seenMs: number, nowMs: number): 'gap' | 'changed' | undefined {
     if (this.former.length === 0) return undefined
@@ -220,7 +230,7 @@ export class FeedScope {
     return outcome ?? 'changed'
   }
 
-  /** Whether a feed that continues from this one's cursor would need the member. */
+  /** Whether a feed that resumes from this feed's cursor would need the member. */
   isNeeded(id: string): boolean {
     if (this.cursorScope !== 'key') return true
     return this.replicas!.seats.includes(this.view!.seatOf(id)) || this.isUndrained(id)
@@ -246,7 +256,8 @@ export class FeedScope {
 
   /** Rule 3: whether a member's answer must wait for a newer map. */
   isAhead({ epoch = 0, rowsEpoch = epoch }: Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'>): boolean {
-    // A feed of all members needs only the rows. So it goes on if a full disk keeps other maps out.
+    // A feed of all members needs only the newest rows. So it keeps working if a full disk keeps
+    // this node from storing maps that change something else.
     return (this.isNarrow || this.isResuming ? epoch : rowsEpoch) > this.view!.map.epoch
   }
 
@@ -256,13 +267,13 @@ export class FeedScope {
     return joiner?.seat === view!.seatOf(id) && epoch <= joiner.epoch && !this.isUndrained(id)
   }
 
-  /** Whether every acknowledged write is known to at least one of these members. */
+  /** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
   coversWrites(isKnown: (id: string) => boolean): boolean {
     const isCovered = (holders: FormerHolders) => holders.isDrained || holders.isWitnessed(isKnown)
     return this.coversNewWrites(isKnown) && this.former.every(isCovered)
   }
 
-  /** The same for the writes that the present holders acknowledge. */
+  /** Like `coversWrites`, but only for the writes that the present holders acknowledge. */
   coversNewWrites(isKnown: (id: string) => boolean): boolean {
     return this.replicas?.coversWrites(isKnown) ?? false
   }
@@ -275,7 +286,7 @@ export class FeedScope {
     return this.former.filter(({ isDrained }) => !isDrained)
   }
 
-  /** The undrained holders that concern all the feed's keys. */
+  /** The undrained former holders that matter for all of the feed's keys. */
   private get replaced(): FormerHolders[] {
     return this.undrained.filter(({ isOfSomeRows }) => !isOfSomeRows)
   }
@@ -284,7 +295,7 @@ export class FeedScope {
     return this.undrained.some(({ ids }) => ids.includes(id))
   }
 
-  /** The holders of an earlier view, or those in the cursor, if the keys have others now. */
+  /** The holders in `before`, or in the cursor, if the feed's keys have other holders now. */
   private formerHolders(before: WatchedReplicas | undefined): FoundHolders | undefined {
     const { resumed } = this
     const replicas = this.replicas!
@@ -302,7 +313,7 @@ export class FeedScope {
       }
     }
     if (before === undefined) return undefined
-    // Rule 6 has applied, and these holders have acknowledged nothing since.
+    // These holders had already lost their quorum (rule 6), and have acknowledged nothing since.
     if (before.isSingle && !before.isWitnessed((id) => before.view.seatOf(id) >= 0))
       return undefined
     const hasReplaced = replicas.hasReplaced(before)
@@ -318,7 +329,7 @@ export class FeedScope {
     return { ...holders, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }
   }
 
-  /** Applies rule 5 to the maps since an earlier view, or else since the cursor. */
+  /** Applies rule 5 to the maps since `before`, or else since the cursor. */
   private unseenHolders(before: WatchedReplicas | undefined): FoundHolders | undefined {
     const replicas = this.replicas!
     const since = before ? knownMapOf(before.view.map) : this.from && knownMapIn(this.from)
@@ -326,7 +337,7 @@ export class FeedScope {
     const { departed, hasSameFactors, mayHideHolders } = unseenSince(since, replicas)
     if (!mayHideHolders || (hasSameFactors && this.kind === 'key')) return undefined
     const mayBeUnfollowed = this.isNarrow && !hasSameFactors
-    // `hasLostQuorum` judges the members that a cursor's feed has followed.
+    // A feed that resumes from a cursor of all members is checked by `hasLostQuorum` instead.
     if (before === undefined && !mayBeUnfollowed) return undefined
     let sets = replicas.holdersSince(since.epoch, this.history)
     if (sets === undefined && mayBeUnfollowed) this.isGapDue = true
@@ -366,7 +377,7 @@ export function rowOfKey(view: ClusterView, key: Buffer): Row {
   return view.rowOf(partitionOfKey(key, view.table.partitionBits))
 }
 
-/** Like `ReplicaQuorum.isWitnessed`, for nodes that may have left the cluster. */
+/** Whether each quorum of `ids` has a known member. The nodes may have left the cluster. */
 function hasWitness(ids: readonly string[], factor: number, isKnown: (id: string) => boolean) {
   const unknown = ids.filter((id) => !isKnown(id)).length
   return unknown < ids.length && unknown < quorum(factor)

@@ -28,21 +28,20 @@ import type { FeedAnswer } from './shared-poll'
 import type { WatchLevel } from './watched-replicas'
 import type { Watcher } from './watcher'
 
-/** The parts of the node that a feed uses. */
 export interface FeedPorts extends ReporterPorts {
   readonly tuning?: Tuning | undefined
   view(): ClusterView | undefined
-  /** Without it, the feed knows nothing of the maps that it has not seen. */
+  /** The placement in cluster maps that the feed has skipped. If absent, these are unknown. */
   readonly rowsBetween?: RowHistory
-  /** The current time. The clock is read at each call. */
+  /** The monotonic time. The clock is read at each call. */
   nowMs(): number
   /** The time that a stamp would have now. */
   stampTimeMs(): number
-  /** Gives a key's newest cell to all replicas. Resolves to false if it has not done so. */
+  /** Writes a key's newest cell to all replicas. Resolves to false if that was not possible. */
   repair(key: Buffer): Promise<boolean>
-  /** Asks a member, or this node itself, for the changes that it has taken. */
+  /** Asks a member, or this node itself, for the changes in its journal. */
   ask(seat: number, params: ChangesParams): Promise<FeedAnswer>
-  /** Without it, members name their journals themselves. */
+  /** If absent, members name their journals themselves. */
   newJournalName?(): string
 }
 
@@ -50,11 +49,10 @@ export interface FeedPorts extends ReporterPorts {
 interface Followed {
   /** The cursor in the member's journal. Undefined until it has answered once. */
   cursor: ChangesCursor | undefined
-  /** When the member last answered. */
   answeredMs: number
   /** The member has sent all changes that it had stored by this time, unless it has lost them. */
   coveredMs: number
-  /** When it last reported a loss. */
+  /** When the member last turned out to have lost changes. */
   lostMs: number
   /** Whether its latest request has been answered. Undefined until the first one has ended. */
   isAnswering: boolean | undefined
@@ -65,41 +63,47 @@ interface Followed {
 
 /** A member waits this long for changes, before it answers that there are none. */
 const WAIT_MS = 2_000
-/**
- * The shorter wait that applies while changes from other members depend on this member's answer.
- */
+/** The shorter wait that applies while changes are pending until more members have answered. */
 const HURRY_MS = 50
 const RETRY_MS = 200
 const TICK_MS = 250
-/** An answer waits this long for its sender's cluster map. Then the member counts as silent. */
+/**
+ * An answer waits this long until this node has the sender's cluster map. After that, the sender
+ * counts as silent.
+ */
 const MAP_WAIT_MS = 2_000
-/** If a feed cannot see all changes for this long, it ends. Another node may see them. */
+/** A feed ends if too few members answer for this long. Another node may be able to reach them. */
 const BLIND_MS_MAX = 10_000
 /** If a feed cannot begin in this time, its watchers get an error. */
 const START_MS_MAX = 4_000
-/**
- * At most this many keys are read at a time, to resolve a member's uncertain changes or to get
- * verdicts.
- */
+/** The most keys read at a time to resolve uncertain changes or undecided versions. */
 const LOOK_UPS_MAX = 100
 /**
- * If the journals bring no verdict on a version in this time, its key is read. An earlier read
- * could disturb a round that is only slow.
+ * If the journals do not show in this time whether a version was decided, its key is read. An
+ * earlier read could disturb a Paxos round that is only slow.
  */
 const UNDECIDED_MS = 500
 /** The approximate size of a batch for watchers. Answers to clients have a size limit. */
 const BATCH_BYTES = 256 * 1024
-/** The number of recently changed keys that a feed remembers. Old changes of others are read. */
+/** The number of recently changed keys that a feed remembers: see `ChangeVotes`. */
 const KEYS_MAX = 16_384
-/** A comparison copies in many batches. Watchers get at most one gap for them in this time. */
+/** Repair copies cells in many batches. Watchers get at most one gap for them in this time. */
 const COPIES_GAP_MS = 1_000
 const NEVER = Number.NEGATIVE_INFINITY
 const LOST = 'nodes have restarted, or no longer know all their changes'
 
 /**
- * Follows the changes of some keys in the whole cluster. The members that may hold them
- * (`FeedScope`) are asked for the writes that they have taken, and each change is reported once to
- * all watchers. The changes of a key are reported in the order of their stamps.
+ * Follows the changes of a key or of prefixes in the whole cluster. Each change is reported once to
+ * all watchers, and the changes of a key in the order of their stamps.
+ *
+ * 1. The feed long-polls the journal (`change-journal.ts`) of each member that may hold the keys.
+ *    `FeedScope` chooses these members.
+ * 2. `ChangeVotes` merges the replicas' answers, and holds each version back until it is certain.
+ *    If the journals leave a version in doubt, the feed reads its key.
+ * 3. `Reporter` passes the changes to the watchers, with a cursor from which any node can continue.
+ *
+ * `Freshness` tracks the time up to which the feed has seen every acknowledged write. If changes
+ * may be missing, for example because too many members have restarted, the watchers get a *gap*.
  */
 export class Feed {
   /**
@@ -117,10 +121,10 @@ export class Feed {
   private readonly members = new Map<string, Followed>()
   private readonly awaitingMap = new Set<Sleeper>()
   private readonly sinceMs: number
-  /** The cursor from which it continues, until it has begun to follow the members. */
+  /** The cursor from which the feed resumes, until it has begun to follow the members. */
   private from: WatchCursor | undefined
   private readonly isResumed: boolean
-  /** The name that it proposes for new journals. */
+  /** The name that the feed proposes for new journals. */
   private journalName: string | undefined
   /** The result of `cursors`, until a member or its cursor changes. */
   private reached: WatchCursor | undefined
@@ -129,16 +133,19 @@ export class Feed {
   private isStarted = false
   private isClosed = false
   private seenMs: number
-  /** Replaces `cursor` once the waiting changes have been reported, too. */
+  /** The cursor to report next, once the changes that are pending before it have been reported. */
   private next: WatchCursor
   /** The value of `freshness.seenMs` when `next` was set. */
   private nextSeenMs = NEVER
   /** A watcher waits until it has all changes up to this time. */
   private wantedMs = NEVER
-  /** The number of keys that are being read for a verdict. */
+  /** The number of keys that are being read to learn whether a version was decided. */
   private asking = 0
   private doubts = 0
-  /** Whether a change of a moved row came since the last tick. It waits for idle members too. */
+  /**
+   * Whether a change in a moved partition has arrived since the last tick. Such a change also needs
+   * the answers of idle members, so `tick` hurries them.
+   */
   private hasMovedChanges = false
   /** Whether a gap for copies from another datacenter is due, and when the last one was. */
   private readonly copies = { isDue: false, reportedMs: NEVER }
@@ -227,7 +234,7 @@ export class Feed {
     if (hasMoved) this.wantedMs = nowMs
     this.followScope()
     for (const rest of this.awaitingMap) rest.wake()
-    // A probe whose answer was ahead of the map has proven nothing.
+    // Probes again: a probe's answer did not count if its member had a newer map than this node.
     if (this.freshness.seenMs < this.wantedMs) this.hurry(this.wantedMs)
   }
 
@@ -248,7 +255,7 @@ export class Feed {
     this.reporter.close(why)
   }
 
-  /** Begins and ends following members, as the scope says. */
+  /** Starts and stops following members, so that `members` matches the scope. */
   private followScope(): void {
     const { ids } = this.scope
     for (const id of this.members.keys()) {
@@ -295,8 +302,8 @@ export class Feed {
         const isPartial = cells.length >= ANSWER_BYTES_MAX
         this.freshness.onAnswer(id, { askedMs, isPartial, waitedMs, wallMs }, this.ports.nowMs())
         const doubts = this.onAnswer(id, member, answer)
-        // This must follow `onAnswer`: a replica that is covered and lacks a version counts against
-        // that version.
+        // This must follow `onAnswer`: once `coveredMs` has advanced, a version that is missing
+        // from this member's changes counts as not stored there.
         if (!isPartial) member.coveredMs = Math.max(member.coveredMs, askedMs)
         this.advance()
         // A member's changes are reported before it is asked for more, so at most one answer waits
@@ -344,7 +351,7 @@ export class Feed {
     const { filter } = this
     const waitMs = this.waitMsOf(member)
     const params = from === undefined ? { filter, waitMs } : { filter, waitMs, from }
-    // A name is proposed only to members that the first cursor accounts for: see `cursor.ts`.
+    // A journal name is proposed only in the first requests, before the start: see `cursor.ts`.
     if (isAnswering !== undefined || this.isStarted || this.scope.kind !== 'all') return params
     this.journalName ??= this.ports.newJournalName?.()
     return { ...params, ...(this.journalName && { name: this.journalName }) }
@@ -360,8 +367,8 @@ export class Feed {
   }
 
   /**
-   * Has a member that holds a long poll confirm that it has no changes. If it has some, or fails,
-   * that poll ends too, and the next one does not wait.
+   * Asks a member that holds a long poll to confirm now that it has no changes. If the member has
+   * changes, or fails, the long poll ends too, and the next poll does not wait.
    */
   private async probe(id: string, member: Followed): Promise<void> {
     invariant(!member.isProbed, 'a member has one probe at a time')
@@ -391,7 +398,7 @@ export class Feed {
     member.isProbed = false
   }
 
-  /** @returns the changes that must be looked up. */
+  /** Processes a member's answer. @returns the changes that must be checked by a read. */
   private onAnswer(
     id: string,
     member: Followed,
@@ -399,7 +406,7 @@ export class Feed {
   ): readonly UncertainChange[] {
     const nowMs = this.ports.nowMs()
     const isNew = member.cursor === undefined && this.isResumed
-    // A member records changes only from its first answer on.
+    // A member records changes only once it is asked. So a late first answer means lost changes.
     const isBehind = member.cursor === undefined && this.isStarted
     if (answer.isCutOff || isNew || isBehind) {
       member.lostMs = nowMs
@@ -431,7 +438,7 @@ export class Feed {
     return doubts
   }
 
-  /** Call it when a member has answered. */
+  /** Updates freshness, scope and cursor after a member has answered. */
   private advance(): void {
     const { freshness, wantedMs } = this
     freshness.advanceByAll(this.members.keys())
@@ -460,8 +467,9 @@ export class Feed {
   }
 
   /**
-   * Reports a gap if a write since the first cursor may be lost. A long journal takes several
-   * answers, and its member can fail between them, so one check at the start is not enough.
+   * Reports a gap if a write since the cursor that the feed resumes from may be lost. A long
+   * journal takes several answers, and its member can fail between them, so one check at the start
+   * is not enough.
    */
   private checkResumption(): void {
     if (!this.isStarted || !this.scope.isResuming) return
@@ -511,10 +519,10 @@ export class Feed {
     return this.scope.coversNewWrites((id) => this.members.get(id)?.isAnswering === true)
   }
 
-  /** Lets go of a key's former holders once they have shown all their changes. */
+  /** Stops following a key's former replicas once they have shown all their changes. */
   private drain(): void {
     const outcome = this.scope.drain(this.freshness.seenMs, this.ports.nowMs())
-    // The first answer of a new member may cause a gap anyway.
+    // The gap waits for the first answers of new members, which may cause a gap anyway.
     const isDue = this.scope.isGapDue && this.hasAskedAll
     if (outcome === 'gap' || isDue) this.reportLoss('former replicas are silent, gone or unknown')
     if (outcome !== undefined) this.followScope()
@@ -544,8 +552,8 @@ export class Feed {
   }
 
   /**
-   * Reports changes that only few replicas have applied. Such a change waits until enough other
-   * replicas have answered a request that was sent after the change was seen.
+   * Reports changes that too few replicas have shown. Such a change waits until enough other
+   * replicas have answered a request that was sent after the change arrived.
    */
   private complete(nowMs: number): void {
     if (!this.votes.isWaiting) return
@@ -585,7 +593,7 @@ export class Feed {
     const cell = await this.reporter.read(key, proposed)
     const found = cell && stampText(cell, CELL_STAMP_AT)
     if (!isPlain || found !== NO_STAMP) return found
-    // Rule 9.
+    // Rule 9 of `KeyVersions`: the key has no cell, but a delete may have been purged.
     const nowMs = this.ports.stampTimeMs()
     const removal = cells.findLastIndex((each) => isDead(each, 0, nowMs))
     return stamps[removal] ?? NO_STAMP
@@ -597,7 +605,7 @@ export class Feed {
     const nodes = new Map<string, ChangesCursor>()
     let hasOpenLoss = false
     for (const [id, member] of this.members) {
-      // With the member's new position, the next feed would not know of its loss.
+      // The position is left out, because a feed that resumed from it would not notice the loss.
       const isLost = this.freshness.hasOpenLoss(id)
       hasOpenLoss ||= isLost
       const cursor = isLost ? undefined : member.cursor
@@ -626,8 +634,8 @@ export class Feed {
   }
 
   /**
-   * Looks up changes that may have been reported before, and reports those that are still the
-   * current version. In that case, nothing newer can have been reported.
+   * Reads the keys of changes that may have been reported before, and reports the changes that are
+   * still the current version. That keeps the order: nothing newer can have been reported.
    */
   private async lookUp(doubts: readonly UncertainChange[]): Promise<void> {
     for (let at = 0; at < doubts.length; at += this.lookUpsMax) {

@@ -14,9 +14,9 @@ export const EXPIRED = 'expired'
 export type KeyFilter = WatchFilter | PrefixesFilter
 
 /**
- * Limits a client's filter to the keys that it may read. Replicas record only these, so not even a
- * cursor reveals changes of other keys.
- * @throws CassioError as `Login.check`, if it may read none.
+ * Limits a client's filter to the keys that the client may read. Replicas record only these keys,
+ * so not even a cursor reveals changes of other keys.
+ * @throws CassioError as `Login.check`, if the client may read none.
  */
 export function readableFilter(filter: WatchFilter, login: Login, what: string): KeyFilter {
   if ('key' in filter) {

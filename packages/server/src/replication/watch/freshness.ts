@@ -1,12 +1,12 @@
 import { heldAtLeastMs } from '@cassiopeia/protocol'
 
-/** Whether every acknowledged write is known to at least one of these members. */
+/** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
 export type CoversWrites = (isKnown: (id: string) => boolean) => boolean
 
 interface Witness {
-  /** The member has shown everything that it had taken by this time, except for what it lost. */
+  /** The member has sent all changes that it had stored by this time, except for lost ones. */
   coveredMs: number
-  /** The end of its latest loss. */
+  /** The end of the latest time span for which the member has lost its changes. */
   lostUntilMs: number
   /**
    * Its wall clock minus this node's monotonic clock. Undefined if the member is silent, or runs an
@@ -18,7 +18,7 @@ interface Witness {
 /** A member's answer to the call 'changes'. */
 export interface JournalAnswer {
   readonly askedMs: number
-  /** Whether more changes wait than have fitted into the answer. */
+  /** Whether the answer has reached its size limit, so that more changes may be waiting. */
   readonly isPartial: boolean
   readonly waitedMs?: number | undefined
   readonly wallMs?: number | undefined
@@ -26,7 +26,7 @@ export interface JournalAnswer {
 
 /** Every member answers within this time, unless something is wrong with it. */
 const USUAL_LAG_MS = 2_500
-/** If no other members make up for a loss in this time, the feed reports a gap. */
+/** If other members do not supply a member's lost changes in this time, the feed reports a gap. */
 const UNCOVERED_MS_MAX = 15_000
 const NEVER = Number.NEGATIVE_INFINITY
 
@@ -37,11 +37,11 @@ const NEVER = Number.NEGATIVE_INFINITY
  * A write that was acknowledged before T is in the journals of a quorum before T. So the feed has
  * seen it once at least one member of every quorum has sent its journal up to T. An answer covers a
  * journal up to the time when the request was sent, plus the time for which the member held the
- * request. An answer that has reached its size limit does not. The time of its arrival proves
- * nothing: it may have been in flight for long.
+ * request. The time of the answer's arrival proves nothing: it may have been in flight for long. An
+ * answer that has reached its size limit covers no further time.
  *
- * A member that has lost part of its journal does not count until the others have shown that span,
- * or the watchers got a gap.
+ * A member that has lost part of its journal does not count until the other members have sent that
+ * time span, or the watchers have got a gap, which tells them that changes may be missing.
  */
 export class Freshness {
   /** The feed has seen every write that was acknowledged before this time. */
@@ -75,7 +75,7 @@ export class Freshness {
     this.witnesses.delete(id)
   }
 
-  /** Whether a member has lost a span that neither the others have shown nor a gap stands for. */
+  /** Whether a member has lost changes that neither the others' journals nor a gap has covered. */
   hasOpenLoss(id: string): boolean {
     return (this.witnesses.get(id)?.lostUntilMs ?? NEVER) > this.seenMs
   }
@@ -87,7 +87,7 @@ export class Freshness {
     )
   }
 
-  /** Advances `seenMs` as far as all of these members have got. It is cheap. */
+  /** Advances `seenMs` to the time that all of these members have covered. This is cheap. */
   advanceByAll(ids: Iterable<string>): void {
     let leastMs = Number.POSITIVE_INFINITY
     for (const id of ids) leastMs = Math.min(leastMs, this.coveredBy(id))
@@ -95,8 +95,8 @@ export class Freshness {
   }
 
   /**
-   * Advances `seenMs` without members that lag. It may look at every row of the table, so it does
-   * nothing while the lag is as usual, unless a watcher waits for `wantedMs`.
+   * Advances `seenMs` without waiting for members that lag. That may examine the replicas of every
+   * partition, so it is skipped while the lag is as usual, unless a watcher waits for `wantedMs`.
    */
   advanceByQuorums(nowMs: number, wantedMs: number): void {
     if (this.seenMs > nowMs - USUAL_LAG_MS && this.seenMs >= wantedMs) return
@@ -148,7 +148,7 @@ const MEMORY_MS = 600_000
 export class JournalLosses {
   private losses: Loss[] = []
 
-  /** Adds a loss. @returns all nodes with a loss in the same time, including this one. */
+  /** Adds a loss. @returns all nodes with an overlapping loss, including `node`. */
   add(node: string, fromMs: number, toMs: number): ReadonlySet<string> {
     this.losses = this.losses.filter((each) => each.toMs > toMs - MEMORY_MS)
     this.losses.push({ node, fromMs, toMs })

@@ -3,56 +3,61 @@ import { invariant, KeyMap, NO_STAMP, quorum, type StampText } from '@cassiopeia
 /**
  * Decides which versions of one key a watch reports, and when. Pure.
  *
- * A replica's journal has each cell that it has taken. The cell of an atomic operation is only a
- * proposal: another round may win, and the caller is then told that nothing was written.
+ * A replica's journal has each cell that the replica has stored. The cell of an atomic operation is
+ * only a Paxos proposal: another round may win, and the caller is then told that nothing was
+ * written. A version's *parent* is the version that its round found and built on.
  *
- * A version of an atomic operation is reported only with one of three proofs:
+ * A version of an atomic operation is reported only with one of three proofs that it was decided:
  *
- * 1. A majority of the replicas has taken it under the same ballot. Every later round finds that
+ * 1. A majority of the replicas has stored it under the same ballot. Every later round finds that
  *    cell or a descendant. The same version under different ballots proves nothing: a rival with a
  *    ballot between them may still win.
- * 2. It is the parent of a proven version: the round of that one has found it, and built on it.
+ * 2. It is the parent of a proven version.
  * 3. An atomic read returns it (`onFound`). This covers replicas that the feed cannot reach.
  *
- * It is dropped when it has lost:
+ * A proposal is dropped when it has lost:
  *
- * 4. It lies between a proven version and its parent, or between a version and the ballot under
- *    which a majority has taken that one. Stamps rise from parent to child, and later rounds have
- *    stamps above that ballot, so no decided version lies there.
- * 5. An atomic read returns an older version. That read is a round if necessary, after which the
+ * 4. Its stamp lies between a proven version and that version's parent, or between a version and
+ *    the ballot under which a majority has stored that version. Stamps rise from parent to child,
+ *    and later rounds have stamps above that ballot, so no decided version lies there.
+ * 5. An atomic read returns an older version. That read runs a round if necessary, after which the
  *    proposal can no longer win.
  *
- * What remains is a version without a proof that a newer one has overwritten. It must be reported
- * if it was acknowledged before the newer one began. Then a majority took it under one ballot,
- * before the newer one appeared. So:
+ * What remains is a version without a proof that has been overwritten by a newer version. It must
+ * be reported if it was acknowledged before the newer version began. In that case a majority stored
+ * it under one ballot before the newer version appeared. So:
  *
- * 6. It is dropped when too many replicas have shown their journals up to there without it.
+ * 6. It is dropped once so many replicas have shown their journals up to the newer version without
+ *    it that no majority can have stored it.
  * 7. If the replicas that could tell stay silent, or have lost their journals, it is dropped and
- *    the watchers get a gap.
+ *    the watchers get a *gap*: a notice that changes may be missing.
  *
  * A plain write is never refused afterwards, but it can be undone while only a minority has it: a
- * round that changes nothing writes an older version again, above it. No change would follow, and a
- * mirror would keep the write for good. So:
+ * round that changes nothing rewrites an older version under a higher stamp. No change event would
+ * follow, and a client's mirror would keep the undone write for ever. So:
  *
  * 8. A plain write is reported once a majority has it, or a newer version is certain to follow it.
- *    Otherwise the key is read at ALL, which repairs it, and the write is dropped if an older version
- *    is found. If a replica is away, nothing can refute the write, and it is reported.
- * 9. A read that finds no version at all does not refute a delete or a value that has expired: it
- *    may have been purged. A plain one is reported, and an atomic one causes a gap.
+ *    Otherwise the key is read at ALL, which repairs it, and the write is dropped if an older
+ *    version is found. If a replica is down, nothing can refute the write, and it is reported.
+ * 9. A read that finds no version at all does not refute a delete or an expired value, which may
+ *    have been purged. Such a version is reported if it is plain, and causes a gap if it is atomic.
  *
- * Replicas outside the home get only decided cells, and refuse those that would undo a plain write.
+ * Replicas outside the home datacenters, which run the rounds, get only decided cells, and refuse
+ * those that would undo a plain write. So:
  *
- * 10. For a watch that follows them, a decided cell counts as a plain write, and nothing refutes it.
+ * 10. For a watch that follows these replicas, a decided cell counts as a plain write, and nothing
+ *     refutes it.
  *
- * Order. Versions are reported by their stamps, which is the order of decisions, and one without a
- * verdict holds back all newer ones. A version also waits until enough replicas have shown it or a
- * newer one, or have answered a later poll. Enough means that one of them holds whatever a quorum
- * acknowledged before, and has shown that first. So no acknowledged write is skipped.
+ * Order. Versions are reported by their stamps, which is the order of decisions, and a version that
+ * is neither proven nor dropped holds back all newer ones. A version also waits until enough
+ * replicas have shown it or a newer version, or have answered a later poll. Enough means at least
+ * one replica of every quorum: that replica has shown any earlier acknowledged write first. So no
+ * acknowledged write is skipped.
  *
- * Nodes of earlier releases do not say which changes are atomic, so all of theirs need a proof.
+ * Nodes of earlier releases do not say which changes are atomic, so all their changes need a proof.
  *
- * Rejected: to have coordinators announce their decisions. That is a message for each round, and a
- * coordinator that is lost after its answer would take the decision with it.
+ * Rejected: having coordinators announce their decisions. That costs a message for each round, and
+ * a coordinator that is lost after its answer would take the decision with it.
  */
 
 /** A new version of a key. */
@@ -68,17 +73,17 @@ export interface ReplicaChange extends Change {
   readonly stamp: StampText
   /** Undefined if the replica runs an earlier release. */
   readonly isAtomic: boolean | undefined
-  /** It is atomic, and needs no proof: see rule 10. */
+  /** The change is atomic, but needs no proof: see rule 10. */
   readonly isDecided?: boolean
-  /** Another datacenter may have acknowledged it long before it came here. */
+  /** Another datacenter may have acknowledged the change long before it came here. */
   readonly mayBeFromAfar?: boolean
-  /** The change may be an old one. */
+  /** The change may be an old one: a hint, or a version that a later round has rewritten. */
   readonly isLate: boolean
   /** False for a node that joins or has left the replicas. It may lack earlier changes. */
   readonly isHolder: boolean
-  /** The stamp under which the replica has stored it. Undefined if it must not count as a vote. */
+  /** The stamp under which the replica stored the cell. Undefined: it does not count as a vote. */
   readonly ballot: StampText | undefined
-  /** The version that its round has found, if known. */
+  /** The version that the change's round built on, if known. */
   readonly parent: StampText | undefined
 }
 
@@ -86,7 +91,7 @@ export interface ReplicaChange extends Change {
 export interface Replicas {
   readonly ids: readonly string[]
   readonly factor: number
-  /** With datacenters: the present ones. A feed may follow others, which are no part of a quorum. */
+  /** With datacenters: the present replicas. Other members that a feed follows do not vote. */
   readonly counted?: readonly string[]
   /** While the replicas change, this needs a majority of the present and of the next ones. */
   isMajority(ids: ReadonlySet<string>): boolean
@@ -94,9 +99,9 @@ export interface Replicas {
 
 /** How far a feed has followed the journals of the members, by this node's monotonic clock. */
 export interface Journals {
-  /** The member has sent all that it had taken by this time, except for what it has lost. */
+  /** The member has sent all changes that it had stored by this time, except for lost ones. */
   coveredMs(id: string): number
-  /** The end of its latest loss. */
+  /** When the member last turned out to have lost changes. */
   lostMs(id: string): number
 }
 
@@ -107,26 +112,26 @@ interface Sighting {
 }
 
 interface Version extends Change, Sighting {
-  /** The number of checkpoints before it. */
+  /** How many checkpoints of `ChangeVotes` preceded the version's arrival. */
   readonly age: number
-  /** The replica that has shown it first did not have it yet at this time. */
+  /** At this time, the replica that first showed the version did not have it yet. */
   readonly absentMs: number
   isAtomic: boolean | undefined
   isProven: boolean
-  /** Enough replicas have answered a poll that was sent after it came. */
+  /** Enough replicas have answered a poll that was sent after the version arrived. */
   isPolled: boolean
   parent: StampText | undefined
-  /** The replicas that have taken it, by ballot. */
+  /** The replicas that have stored the version, by ballot. */
   readonly takers: Map<StampText | undefined, Set<string>>
   /** The newer version that a read has returned. */
   overwriter: Sighting | undefined
 }
 
-/** The versions that a read is to settle. */
+/** The pending versions of a key whose fate a read must settle. */
 export interface Question {
   readonly cells: readonly Buffer[]
   readonly stamps: readonly StampText[]
-  /** The newest one that is known to be atomic. */
+  /** The newest of these versions that is known to be atomic. */
   readonly proposed: StampText | undefined
   /** The versions are plain writes that only a minority has: see rule 8. */
   readonly isPlain: boolean
@@ -135,18 +140,18 @@ export interface Question {
 /** The replicas that make up a round's majority take its cell within this time of each other. */
 const ROUND_MS_MAX = 2_000
 /**
- * An overwritten version waits this long for silent replicas, while the others answer: longer than
- * a poll can take. If too few others answer, it waits longer than a feed that is cut off lives.
+ * An overwritten version waits `SILENCE_MS_MAX` for silent replicas while the others answer, which
+ * is longer than a poll can take. If too few answer, it waits `CUT_OFF_MS_MAX`, by which time a
+ * feed that is cut off has ended.
  */
 const SILENCE_MS_MAX = 5_000
 const CUT_OFF_MS_MAX = 20_000
 
-/** See the rules at the top of this file. */
 export class KeyVersions {
   /** The highest version that was reported. */
   lastReported: StampText = NO_STAMP
   touchedMs = 0
-  /** Set when rule 7 or 9 applies. The owner resets it. */
+  /** Set when rule 7 or 9 applies. `ChangeVotes` resets it. */
   hasGap = false
   /** The highest version that each replica has shown. */
   private readonly shown = new KeyMap<StampText>()
@@ -165,12 +170,15 @@ export class KeyVersions {
     return this.pending.length > 0
   }
 
-  /** Whether it is known if this version was reported, also before the key was last forgotten. */
+  /**
+   * Whether this object can tell if the version was reported. It cannot if it was only just created
+   * for a key that `ChangeVotes` may have forgotten.
+   */
   knows(stamp: StampText): boolean {
     return this.lastReported !== NO_STAMP || this.find(stamp) !== undefined
   }
 
-  /** Whether a version waits that came before this checkpoint. */
+  /** Whether a version is pending that arrived before the checkpoint with this number. */
   waitsSince(age: number): boolean {
     return this.pending.some((version) => version.age < age)
   }
@@ -184,7 +192,7 @@ export class KeyVersions {
     if (stamp <= this.lastReported || (stamp > this.decided.stamp && stamp < this.decided.ballot))
       return
     const version = this.find(stamp) ?? this.insert(change, age, nowMs)
-    // A round that changes nothing writes a plain version again.
+    // A round that changes nothing rewrites a plain version. That version stays plain.
     if (change.isDecided) version.isAtomic = false
     if (version.isAtomic !== false) version.isAtomic = change.isAtomic ?? version.isAtomic
     if (parent !== undefined && parent < stamp) version.parent = parent
@@ -204,15 +212,15 @@ export class KeyVersions {
     for (const version of this.pending) version.isPolled ||= version.stamp <= change.stamp
   }
 
-  /** Call it when enough replicas have shown everything that they had taken by `untilMs`. */
+  /** Call it when enough replicas have sent their journals up to `untilMs`. */
   onPolled(untilMs: number): void {
     const last = this.pending.findLastIndex(({ cameMs }) => cameMs < untilMs)
     for (let at = 0; at <= last; at += 1) this.pending[at]!.isPolled = true
   }
 
   /**
-   * Returns the versions that came before `beforeMs`, and for which the journals have brought no
-   * verdict. The caller must read the key, and call `onFound`.
+   * Returns the versions that arrived before `beforeMs`, and that the journals have neither proven
+   * nor refuted. The caller must read the key, and call `onFound`.
    */
   ask(beforeMs: number): Question | undefined {
     if (this.isAsking) return undefined
@@ -230,7 +238,11 @@ export class KeyVersions {
     return { cells, stamps: open.map(({ stamp }) => stamp), proposed, isPlain }
   }
 
-  /** @param found Undefined if the key could not be read, and the watchers have got a gap. */
+  /**
+   * Applies the result of the read that `ask` has asked for.
+   * @param found The key's current stamp. Undefined if the read failed; the watchers then got a
+   * gap.
+   */
   onFound({ stamps, isPlain }: Question, found: StampText | undefined, nowMs: number): void {
     invariant(this.isAsking, 'a key is read for a watch only after a question')
     this.isAsking = false
@@ -238,9 +250,9 @@ export class KeyVersions {
     if (current !== undefined) this.prove(current)
     this.pending = this.pending.filter((version) => {
       if (version.isProven || !stamps.includes(version.stamp)) return true
-      // A proposal that has turned out to be a plain write needs a question of that kind.
+      // The proposal has turned out to be a plain write, which needs a read at ALL (rule 8).
       if (!isPlain && !needsProof(version)) return true
-      // Rule 9: the version that its round has found is gone, too.
+      // Rule 9: the version's parent is gone too, so the key may have been purged.
       if (!isPlain && found === NO_STAMP && (version.parent ?? NO_STAMP) > found) this.hasGap = true
       if (found === undefined || found < version.stamp) return false
       if (isPlain) version.isProven = true
@@ -271,7 +283,7 @@ export class KeyVersions {
     return ready
   }
 
-  /** Applies rules 6 and 7. */
+  /** Whether an unproven version that was overwritten may be dropped, by rule 6 or 7. */
   private maySkip(version: Version, nowMs: number): boolean {
     const { journals, replicas } = this
     const newer = version.overwriter ?? this.pending.find((each) => !needsProof(each))
@@ -309,7 +321,7 @@ export class KeyVersions {
     const { pending } = this
     newest.isProven = true
     let { parent } = newest
-    // A single pass, because thousands of versions may wait behind one without a verdict.
+    // A single pass, because thousands of versions may wait behind an undecided one.
     for (let at = pending.lastIndexOf(newest) - 1; at >= 0 && parent !== undefined; at -= 1) {
       const version = pending[at]!
       if (version.stamp < parent) return

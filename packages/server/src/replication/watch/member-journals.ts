@@ -26,8 +26,8 @@ export interface MemberJournalsPorts {
 
 /**
  * Connects this node's feeds with the journals of all members, and serves this node's journal to
- * theirs. From feature level 2 on, all feeds share one poll for each member. Below it, each has its
- * own. Both use the same cursors, so a feed does not notice when the level rises.
+ * their feeds. From feature level 2 on, all feeds share one poll for each member. Below that level,
+ * each feed has its own poll. Both use the same cursors, so a feed does not notice the switch.
  */
 export class MemberJournals implements WatchPeer {
   private readonly server: PollServer
@@ -43,7 +43,7 @@ export class MemberJournals implements WatchPeer {
     this.server = new PollServer(journal, bytesMax, { ...ports, epochs: () => this.epochs() })
   }
 
-  /** Asks a member, or this node itself, for the changes that it has taken. */
+  /** Asks a member, or this node itself, for the changes in its journal. */
   ask(seat: number, params: ChangesParams): Promise<FeedAnswer> {
     const view = this.ports.view()!
     if (seat === view.ownIndex) return this.changes(params)

@@ -14,7 +14,6 @@ export interface PollServerPorts {
   readonly timers: Timers
   nowMs(): number
   wallMs(): number
-  /** The epochs of this node's cluster map. */
   epochs(): Pick<PollAnswer, 'epoch' | 'rowsEpoch'>
 }
 
@@ -25,14 +24,14 @@ interface Standing {
   readonly cancel: (() => void) | undefined
 }
 
-/** The polls of one follower. */
+/** The polls of one follower: a node whose feeds follow this node's journals. */
 interface Session {
   readonly name: string
   /** The number that its next poll must have. */
   number: number
   askedMs: number
   readonly questions: Map<number, Standing>
-  /** The questions that can be answered, in the order in which that became so. */
+  /** The ids of the questions that can be answered, in the order in which they became ready. */
   readonly ready: Set<number>
   /** Answers the poll that is held. Undefined if there is none. */
   release: (() => void) | undefined
@@ -42,13 +41,14 @@ interface Session {
 const SESSION_MS = 15_000
 /** A node has at most 4,096 feeds, and each has at most two questions for a member. */
 const QUESTIONS_MAX = 16_384
-/** An answer ends with the question whose changes reach this size. The others are returned. */
+/** An answer ends with the question whose changes reach this size. The rest must be asked again. */
 export const POLL_BYTES_MAX = 2 * 1024 * 1024
 
 /**
- * Serves the call 'poll': keeps each follower's standing questions, and answers those whose
- * journals have changes. `shared-poll.ts` describes the protocol. The work for a poll depends on
- * the questions that it brings or answers, not on those that stand.
+ * Serves the call 'poll', whose protocol `shared-poll.ts` describes. A *question* is a filter and a
+ * cursor in its journal. The server keeps each polling node's questions, and answers those whose
+ * journals have changes. The work for a poll depends only on the questions that it adds or answers,
+ * not on those that keep waiting.
  */
 export class PollServer {
   /** By the follower's id. A node has one session at a time. */
@@ -70,7 +70,7 @@ export class PollServer {
     session.askedMs = askedMs
     for (const id of params.withdrawn) this.remove(session, id)
     for (const question of params.questions) this.add(session, question)
-    // It is not raised after an error, so that later polls of this session are refused, too.
+    // An error above skips this, so that later polls of this session are refused too.
     session.number += 1
     if (session.ready.size > 0 || params.waitMs <= 0) return this.collect(session, askedMs)
     return new Promise((resolve) => {
@@ -129,7 +129,7 @@ export class PollServer {
     ready.delete(id)
   }
 
-  /** All changes of this turn are returned together. */
+  /** Marks a question as ready. The held poll is answered at the end of this event-loop turn. */
   private onChange(session: Session, id: number): void {
     if (session.ready.add(id).size > 1 || session.release === undefined) return
     this.ports.timers.soon(() => {
@@ -137,7 +137,7 @@ export class PollServer {
     })
   }
 
-  /** Names every question that is ready, because the answer says that the others have nothing. */
+  /** Builds an answer. It must name every ready question: the others count as unchanged. */
   private collect(session: Session, askedMs: number): PollAnswer {
     const answers: PollAnswer['answers'][number][] = []
     const returned: number[] = []
@@ -145,7 +145,7 @@ export class PollServer {
     for (const id of session.ready) {
       const { recorder, from } = session.questions.get(id)!
       this.remove(session, id)
-      // A closed recorder misses changes. When it is asked for again, a new one reports that.
+      // A closed recorder misses changes. The follower asks again, and learns of the loss then.
       if (recorder.isClosed || bytes >= this.bytesMax) returned.push(id)
       else {
         const changes = recorder.answer(from)

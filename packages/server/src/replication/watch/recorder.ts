@@ -8,8 +8,8 @@ import {
 import { isSameJournal } from './cursor'
 
 /**
- * An answer ends with the change that reaches this size. So a smaller answer is complete, whichever
- * release the node runs.
+ * An answer ends with the change that reaches this size. So feeds can rely on a smaller answer
+ * being complete, whichever release the answering node runs.
  */
 export const ANSWER_BYTES_MAX = 1024 * 1024
 const NO_BYTES = Buffer.alloc(0)
@@ -19,15 +19,14 @@ export interface RecordedChange {
   readonly cell: Buffer
   /** Flags of `ChangeMark`. */
   readonly marks: number
-  /** `ROUND_BYTES`, if it has the mark `atomic`. */
+  /** Ballot and parent stamp (`ROUND_BYTES`), if the change has the mark `atomic`. */
   readonly round?: Buffer | undefined
 }
 
-/** The latest changes that this node has taken for one filter, in order. Pure. */
+/** The journal of one filter: the latest changes that this node has stored, in order. Pure. */
 export class Recorder {
-  /** When a node last asked for them, by the monotonic clock. */
+  /** When a node last asked for the changes, by the monotonic clock. */
   askedMs: number
-  /** Nothing more is recorded. */
   isClosed = false
   private changes: RecordedChange[] = []
   /** Entries before this index have been dropped. */

@@ -17,26 +17,25 @@ import type { WatchEvent, Watcher } from './watcher'
 
 export interface ReporterPorts {
   readonly timers: Timers
-  /** See `readDecided`. */
+  /** Reads a key's decided cell: see `readDecided`. */
   read(key: Buffer, proposed?: StampText): Promise<Buffer>
-  /** Whether a header's collection is too large to be one value. */
+  /** Whether a large collection, given by its header, is too large to be sent as one value. */
   isTooLarge(header: Buffer): boolean
-  /**
-   * Returns a header's cell with the collection's value. Undefined if the key has changed since.
-   */
+  /** Reads a large collection into one cell. Undefined if its header has changed meanwhile. */
   assemble(cell: Buffer): Promise<Buffer | undefined>
 }
 
-/** A key is read at most this many times. */
+/** A failed read is tried this many times in all. */
 const READS_MAX = 5
 const RETRY_MS = 200
 
 /**
- * Passes a feed's changes, gaps and cursors to its watchers, in the order of the calls, although
- * large values must be read first.
+ * Passes a feed's changes, gaps and cursors to its watchers. The order of the calls is kept,
+ * although large values, which journals omit, must be read first.
  *
- * Watchers get no header. A large collection comes as one value, or is omitted if it is too large
- * for that. The journal's entry shows which, so an omitted collection costs no read at all.
+ * Watchers never get the header cell of a large collection. The collection comes as one value, or
+ * is omitted if it is too large for that. The journal's entry shows which, so an omitted collection
+ * costs no read at all.
  */
 export class Reporter {
   readonly watchers = new Set<Watcher>()
@@ -83,7 +82,7 @@ export class Reporter {
     })
   }
 
-  /** A gap that has not reached the watchers yet also stands for this one. */
+  /** Reports that changes may be missing, unless an earlier gap has yet to reach the watchers. */
   reportGap(reason: string): void {
     if (this.isGapPending) return
     this.isGapPending = true
@@ -111,9 +110,9 @@ export class Reporter {
     for (const watcher of this.watchers) watcher.fail(why)
   }
 
-  /** Whether a missing value is read: unless all watchers can do with its kind and type. */
+  /** Whether to read a value that the journal has omitted. Not if watchers need only its type. */
   private mustRead(cell: Buffer): boolean {
-    // Only the value has the type of a small collection.
+    // The type of a small collection is stored only in its value.
     if (cellKind(cell, 0) === ValueKind.dataType) return true
     for (const { needsValues } of this.watchers) if (needsValues) return true
     return this.watchers.size === 0

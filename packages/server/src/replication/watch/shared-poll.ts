@@ -14,17 +14,20 @@ import { filterName } from './filter'
 /**
  * One long poll that carries the questions of all feeds of this node to one member.
  *
- * A *question* is a filter and a cursor in its journal. It is sent once, and *stands* at the member
- * (`PollServer`) until the journal has changes after the cursor. So an idle poll carries nothing.
+ * A *question* is a filter and a cursor in the filter's journal. It is sent once, and *stands* at
+ * the member (`PollServer`) until the journal has changes after the cursor. So an idle poll carries
+ * nothing. The member *returns* a question that it cannot answer now, such as when the answer is
+ * full.
  *
  *   unsent ──poll──▶ standing ──changes──▶ answered
  *     ▲                 │ └─────no feed asks any more──▶ withdrawn
  *     └────returned─────┘
  *
  * 1. Each answer proves that the questions which it does not name had no changes when it was made.
- *    A feed whose wait is over gets that as an empty answer, and asks again without a message.
- * 2. A new question, or a shorter wait, needs a new poll. That ends the one which the member holds.
- * 3. Answers are handled in the order of their polls, because (1) depends on all earlier ones.
+ *    A feed whose wait is over then gets an empty answer, and its next request needs no message.
+ * 2. A new question, or a shorter wait, needs a new poll, which ends the poll that the member
+ *    holds.
+ * 3. Answers are handled in the order of their polls, because (1) depends on all earlier answers.
  * 4. Any failure ends the session and fails all questions. The feeds have their cursors, and ask
  *    again in a new session. So neither side has to repair its state.
  *
@@ -33,7 +36,7 @@ import { filterName } from './filter'
 
 /** A member's answer to one feed. */
 export interface FeedAnswer extends ChangesAnswer {
-  /** Replaces the time at which the feed has asked. The answer may have been made before that. */
+  /** Use this as the time of the request: a shared poll's answer may predate the feed's call. */
   readonly askedMs?: number
 }
 
@@ -48,7 +51,7 @@ export interface SharedPollPorts {
 interface Question {
   readonly key: string
   sent: PollQuestion
-  /** The number of the poll that has brought it to the member. Infinity while it is unsent. */
+  /** The number of the poll that has carried the question. Infinity while it is unsent. */
   pollNumber: number
   readonly askers: Set<Asker>
 }
@@ -69,8 +72,8 @@ const QUESTIONS_BYTES_MAX = 1024 * 1024
 /** A question takes about this much besides its filter. */
 const QUESTION_BYTES = 64
 /**
- * Feeds with the same wait get their empty answers together, once the first has waited for this
- * share of it. So they ask again together, however they began.
+ * Feeds with the same wait get their empty answers together, once the first feed has waited for
+ * this share of that time. So they also ask again together, whenever they began.
  */
 const EARLY_SHARE = 0.75
 /** After an answer, the next poll waits this long for the feeds that have not asked again. */
@@ -78,7 +81,6 @@ const RETURN_MS = 1
 const UNSENT = Number.POSITIVE_INFINITY
 const NO_BYTES = Buffer.alloc(0)
 
-/** One session of polls. See the top of this file. */
 export class SharedPoll {
   private readonly byKey = new KeyMap<Question>()
   private readonly byId = new Map<number, Question>()
@@ -94,9 +96,9 @@ export class SharedPoll {
   private handled: Promise<void> = Promise.resolve()
   /** The member answers the latest poll at about this time. */
   private heldUntilMs = 0
-  /** Whether an asker cannot wait until then. */
+  /** Whether an asker cannot wait until `heldUntilMs`. */
   private isUrgent = false
-  /** How many feeds have had an answer just now, and the timer that ends the wait for them. */
+  /** How many feeds were just answered, and are expected to ask again before `returnTimer`. */
   private returning = 0
   private returnTimer: Timer | undefined
   private isScheduled = false

@@ -2,10 +2,10 @@ import { type ClusterMap, FeatureLevel, featureLevelOf } from '@cassiopeia/proto
 import { EARLY_EPOCH, FIRST_EPOCH, type WatchCursor } from './cursor'
 import type { WatchedReplicas } from './watched-replicas'
 
-/** The last map that a feed has had before the present one, by itself or through its cursor. */
+/** The cluster map that a feed had before the present one, or that its cursor names. */
 export interface KnownMap {
   readonly epoch: number
-  /** Whether later maps show if a factor has changed since, as they do from feature level 2 on. */
+  /** Whether later maps show changes of replication factors, as they do from feature level 2 on. */
   readonly recordsFactors: boolean
 }
 
@@ -22,23 +22,22 @@ export function knownMapIn({ scope, membership }: WatchCursor): KnownMap {
   }
 }
 
-/** What the present map shows of the maps since a known one. */
+/** What the present cluster map reveals about the maps that a feed has skipped. */
 export interface UnseenMaps {
   /** The nodes that have left the cluster. */
   readonly departed: readonly string[]
-  /** Whether it is certain that no row has had another factor or scheme. */
+  /** Whether it is certain that no partition has had another replication factor or scheme. */
   readonly hasSameFactors: boolean
-  /** Whether a watched row may have had holders that neither of the two maps names. */
+  /** Whether a watched partition may have had replicas that neither of the two maps names. */
   readonly mayHideHolders: boolean
 }
 
-/** Pure. */
 export function unseenSince(known: KnownMap, replicas: WatchedReplicas): UnseenMaps {
   const { epoch, recordsFactors } = known
   const { removed, factorEpoch = FIRST_EPOCH } = replicas.view.map
   const departed = removed.filter((node) => node.epoch > epoch)
-  // Lost voters may have moved rows in maps that the others never got: see `afterLostVoters`.
-  // They cannot have moved the replicas of another datacenter.
+  // Raft voters that were lost may have moved partitions in maps that the other nodes never got:
+  // see `afterLostVoters`. They cannot have moved the replicas of another datacenter.
   const isAfterFork = departed.some(
     (node) => node.epoch > epoch + 1 && !replicas.isElsewhere(node.datacenter),
   )

@@ -1,13 +1,12 @@
 import { MinHeap } from '@cassiopeia/env'
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** A key with an expiry in the future. */
 export interface UpcomingExpiry {
   readonly key: Buffer
   readonly expiryMs: number
 }
 
-/** The limit for all keys. Each one counts with its bytes and the overhead. */
+/** The memory limit for all keys. Each key counts with its length plus `OVERHEAD_BYTES`. */
 const BYTES_MAX = 32 * 1024 * 1024
 const OVERHEAD_BYTES = 200
 
@@ -28,7 +27,6 @@ export class UpcomingExpiries {
     return this.times.size
   }
 
-  /** When the next key expires. */
   get nextMs(): number | undefined {
     return this.heap.peek()?.expiryMs
   }
@@ -105,7 +103,7 @@ function fitting(
   const dropped = all[count]?.expiryMs
   if (dropped === undefined) return { count }
   const before = all.findIndex(({ expiryMs }) => expiryMs === dropped)
-  // More keys expire in one millisecond than fit. The others are given up, because another search
-  // would find the same ones.
+  // If more keys expire in one millisecond than fit, the rest of them is given up, because another
+  // search would find the same keys.
   return before === 0 ? { count, horizonMs: dropped + 1 } : { count: before, horizonMs: dropped }
 }

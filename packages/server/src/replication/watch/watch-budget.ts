@@ -2,14 +2,15 @@ import { CassioError, invariant } from '@cassiopeia/protocol'
 
 /** A watcher takes this much memory, besides the copies of its filter. */
 const WATCHER_BYTES = 1024
-/** A filter is kept as bytes and as a name, by its feed, its session and the members' journals. */
+/** A filter is in memory about this many times: in its feed, its session and members' journals. */
 const FILTER_COPIES = 8
 /** An answer whose changes have at most this size is always kept. */
 const SMALL_ANSWER_BYTES = 256
 
 /**
- * Limits the memory of a node's watchers, besides their waiting events (`Backlogs`). One half is
- * for the watchers themselves, and the other for answers that may have to be sent again. Pure.
+ * Limits the memory of a node's watchers, apart from their waiting events, which `Backlogs` limits.
+ * Half of the budget is for the watchers themselves, and half for answers that may have to be sent
+ * again. Pure.
  */
 export class WatchBudget<Watcher> {
   private readonly held = new Map<Watcher, { readonly ownBytes: number; answerBytes: number }>()
@@ -37,7 +38,7 @@ export class WatchBudget<Watcher> {
     this.ownBytes += ownBytes
   }
 
-  /** Counts a watcher's last answer in place of the one before. @returns whether it may be kept. */
+  /** Charges a watcher's latest answer instead of its previous one. @returns whether to keep it. */
   keepsAnswer(watcher: Watcher, bytes: number): boolean {
     const held = this.held.get(watcher)
     if (held === undefined) return false
@@ -48,7 +49,7 @@ export class WatchBudget<Watcher> {
     return fits || bytes <= SMALL_ANSWER_BYTES
   }
 
-  /** May be called twice. */
+  /** Idempotent. */
   delete(watcher: Watcher): void {
     const held = this.held.get(watcher)
     if (held === undefined) return

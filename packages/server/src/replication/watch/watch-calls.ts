@@ -51,7 +51,7 @@ export function isChangesCursor(value: unknown): value is ChangesCursor {
   return typeof journal === 'string' && Number.isSafeInteger(number)
 }
 
-/** The filter is checked when it is used. */
+/** Validates a question, except for its filter, which is checked when it is used. */
 function isQuestion(value: unknown): boolean {
   const { id, from } = fieldsOf<PollQuestion>(value)
   return isCount(id) && (from === undefined || isChangesCursor(from))

@@ -16,21 +16,22 @@ import { type KeyFilter, prefixesOf } from './filter'
 /**
  * Finds the replicas whose journals have the acknowledged writes of a watch. Pure.
  *
- * They are the replicas that acknowledge writes at the watch's level: the home's for QUORUM, and
- * those of this node's datacenter for LOCAL_QUORUM.
+ * These are the replicas that acknowledge writes at the watch's consistency level, its *group*:
+ * those of the home datacenters for QUORUM, and those of this node's datacenter for LOCAL_QUORUM. A
+ * *row* is a partition's entry in the cluster map, and its *holders* are the present replicas.
  *
- * Rejected: following nearer replicas at QUORUM. They answer promptly while they are cut off, so
- * `staleMs` would be small although writes are missing.
+ * Rejected: following nearer replicas at QUORUM. They answer promptly even while they are cut off
+ * from the home, so the watch would report a small `staleMs` although writes are missing.
  */
 
 export type WatchLevel = typeof ConsistencyLevel.QUORUM | typeof ConsistencyLevel.LOCAL_QUORUM
 
-/** The level at which a node follows the keys of a keyspace whose requests have this level. */
+/** The level of a watch on a keyspace whose requests use `level`. */
 export function watchLevelFor(level: ConsistencyCode): WatchLevel {
   return isLocalLevel(level) ? ConsistencyLevel.LOCAL_QUORUM : ConsistencyLevel.QUORUM
 }
 
-/** The partitions of a filter's keys: one, or the block of a keyspace. */
+/** The partitions of a filter's keys: a single one, or all of a keyspace, beginning at `first`. */
 export function partitionsOfFilter(
   filter: KeyFilter,
   partitionBits: number,
@@ -61,21 +62,21 @@ export function factorOf(
 
 /** The groups of datacenters in which some partitions acknowledge writes. */
 interface Groups {
-  /** One name for each different group. */
+  /** The names of the distinct groups that acknowledge writes now. */
   readonly present: ReadonlySet<string>
-  /** The number of different groups now, after the rows' moves, and in the target. */
+  /** The number of distinct groups: now, after the running moves, and in the final placement. */
   readonly count: number
-  /** The members of all of them. */
+  /** The members of all these groups. */
   readonly seats: readonly number[]
 }
 
-/** The nodes of which a quorum has acknowledged each write of a row. */
+/** A partition's replicas in some cluster map. A quorum of them has acknowledged each write. */
 export interface HolderSet {
   readonly ids: readonly string[]
   readonly factor: number
 }
 
-/** Many feeds have the same partitions and level. */
+/** Caches instances by view, because many feeds have the same partitions and level. */
 const SHARED = new WeakMap<ClusterView, Map<string, WatchedReplicas>>()
 
 /** `isWitnessed` remembers its result for this many sets of members. */
@@ -85,11 +86,11 @@ const VERDICTS_MAX = 64
 export class WatchedReplicas {
   private known: Groups | undefined
   private leastFactor: number | undefined
-  /** Each feed asks several times a second, and a keyspace may have thousands of rows. */
+  /** Caches `isWitnessed`: each feed calls it several times a second, for thousands of rows. */
   private verdicts: Map<string, boolean> | undefined
   /** The last result of `hasMovedSince`, which each feed needs. */
   private moves: { readonly epoch: number; readonly hasMoved: boolean } | undefined
-  /** The same for `holdersSince`. */
+  /** The last result of `holdersSince`. */
   private past: { readonly epoch: number; readonly sets: HolderSet[] | undefined } | undefined
   private latestVersion: number | undefined
 
@@ -115,7 +116,7 @@ export class WatchedReplicas {
     return this.view.rowOf(this.first)
   }
 
-  /** The members to follow. A group's journals begin as soon as it is planned. */
+  /** The members to follow. A planned group is followed before it acknowledges any write. */
   get seats(): readonly number[] {
     return this.view.hasDatacenters ? this.groups.seats : this.candidates
   }
@@ -141,7 +142,7 @@ export class WatchedReplicas {
     return this.leastFactor
   }
 
-  /** Whether every acknowledged write is known to at least one of these members. */
+  /** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
   isWitnessed(isKnown: (id: string) => boolean): boolean {
     const { view, level } = this
     const isKnownAt = (seat: number) => isKnown(view.memberAt(seat)?.id ?? '')
@@ -164,7 +165,7 @@ export class WatchedReplicas {
     return this.isWitnessed(isKnown)
   }
 
-  /** Whether the level is a local one, and a datacenter is not this node's. */
+  /** Whether the watch has a LOCAL level, and `datacenter` is not this node's. */
   isElsewhere(datacenter: string | undefined): boolean {
     const { view, level } = this
     return (
@@ -184,8 +185,8 @@ export class WatchedReplicas {
   }
 
   /**
-   * Returns the different holders that may have acknowledged writes in the maps after an epoch.
-   * Undefined if this node does not know all these maps.
+   * Returns the distinct sets of holders that may have acknowledged writes in the cluster maps
+   * after `epoch`. Undefined if this node does not know all these maps.
    */
   holdersSince(epoch: number, history: RowHistory): readonly HolderSet[] | undefined {
     if (this.past?.epoch === epoch) return this.past.sets
@@ -204,7 +205,7 @@ export class WatchedReplicas {
     return this.past.sets
   }
 
-  /** Whether a partition of the block may have changed its holders or factor since a view. */
+  /** Whether any partition of the keyspace may have changed holders or factor since `before`. */
   hasMovedSince(before: ClusterView): boolean {
     const { view, first } = this
     const { epoch } = before.map
@@ -220,7 +221,7 @@ export class WatchedReplicas {
     return hasMoved
   }
 
-  /** Whether writes that were acknowledged by an earlier map may be missing in these replicas. */
+  /** Whether writes that the replicas of `before` have acknowledged may be missing on these. */
   hasReplaced(before: WatchedReplicas): boolean {
     if (this.isSingle) return before.describeHolders() !== this.describeHolders()
     if (!this.view.hasDatacenters && !before.view.hasDatacenters) return false

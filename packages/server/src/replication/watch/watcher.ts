@@ -2,7 +2,6 @@ import type { Sleeper } from '@cassiopeia/env'
 import { cellSize, invariant } from '@cassiopeia/protocol'
 import type { WatchCursor } from './cursor'
 
-/** An event that a watcher receives. */
 export type WatchEvent =
   | {
       readonly type: 'change'
@@ -28,8 +27,8 @@ const OVERHEAD_BYTES = 200
 const SLOW = 'the reader was too slow, and changes were dropped'
 
 /**
- * One reader of changes. Events wait here until they are taken. Each reader has a limit, and there
- * is one for all readers (`Backlogs`).
+ * One reader of a watch. Events wait here until the reader takes them. If too many wait for this
+ * reader, or for all readers of the node (`Backlogs`), they are dropped, and the reader gets a gap.
  */
 export class Watcher {
   /**
@@ -39,7 +38,7 @@ export class Watcher {
   currentMs = Number.NEGATIVE_INFINITY
   /** The reader is woken once `currentMs` has reached this time, even if there are no events. */
   wantedMs = Number.POSITIVE_INFINITY
-  /** If false, a value's kind and type are enough, and large values may count as overwritten. */
+  /** If false, the reader needs only a value's type, so large values may be `isOverwritten`. */
   needsValues = true
   private waiting: WatchBatch[] = []
   private bytes = 0

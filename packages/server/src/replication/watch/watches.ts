@@ -34,24 +34,24 @@ import { WatchBudget } from './watch-budget'
 import type { WatchLevel } from './watched-replicas'
 import { Backlogs, type WatchBatch, Watcher } from './watcher'
 
-/** The limit for feeds of all kinds. Each one may ask all members. */
+/** The most feeds on a node. Each feed may poll all members. */
 const FEEDS_MAX = 4_096
 const WAIT_MS_MAX = 30_000
 /** At this interval, feeds with the same filter are checked for whether they can be merged. */
 const GATHER_MS = 1_000
-/** A client that has not asked for this long must begin again from its last cursor. */
+/** A client that has not polled for this long must begin again from its last cursor. */
 const SESSION_MS = 20_000
 const ANSWER_BYTES_MAX = 1024 * 1024
 
-/** A client that asks for changes again and again. */
+/** The state of a client that long-polls with the call 'watch'. */
 interface Session {
   readonly watcher: Watcher
   readonly name: string
   /** The number of the last answer. */
   number: number
   /**
-   * That answer, until the client has received it. Undefined if there was no memory for it. If it
-   * is lost then, the watch begins again at the client's cursor.
+   * The last answer, kept in case the client has not received it. Undefined if there was no memory
+   * for it; if the answer is then lost, the watch begins again at the client's cursor.
    */
   last: WatchAnswer | undefined
   askedMs: number
@@ -61,7 +61,7 @@ interface Session {
   hurry?: { readonly mark: number; readonly cameMs: number }
 }
 
-/** The ports of feeds that depend on their level. */
+/** The ports of a feed that depend on its consistency level. */
 export type FeedReads = Pick<FeedPorts, 'read' | 'assemble' | 'repair'>
 
 export interface WatchesPorts
@@ -71,7 +71,7 @@ export interface WatchesPorts
 }
 
 export interface WatchTerms {
-  /** The last cursor of an earlier watcher, perhaps of another node's. */
+  /** The last cursor of an earlier watcher, which may have run on another node. */
   readonly from?: WatchCursor | undefined
   /** Default: QUORUM. */
   readonly level?: WatchLevel | undefined
@@ -79,7 +79,19 @@ export interface WatchTerms {
   readonly needsValues?: boolean
 }
 
-/** All watches through this node, by the native protocol and by HTTP. */
+/**
+ * Watches: streams of the changes of a key or prefix. This class serves all watches through this
+ * node, by the native protocol and by HTTP. The parts of the folder:
+ *
+ * - `ChangeJournal` records the writes that this node stores as a replica.
+ * - `Feed` polls the replicas' journals for one *filter* (a key or prefixes), and puts their
+ *   changes in order by the rules of `key-versions.ts`. Watchers with the same filter and level
+ *   share a feed.
+ * - `MemberJournals` carries the polls between nodes.
+ * - `Watcher` queues the events of one reader. A *gap* event says that changes may be missing.
+ * - `cursor.ts` encodes the position from which any node can continue a watch.
+ * - `ExpiryWatch` and `ExpiryFeed` report keys that expire.
+ */
 export class Watches {
   readonly journals: MemberJournals
   private readonly feedPorts: Omit<FeedPorts, keyof FeedReads>
@@ -163,7 +175,7 @@ export class Watches {
     return watcher
   }
 
-  /** Wakes a watcher's reader as soon as it has every write that is acknowledged by now. */
+  /** Wakes a watcher's reader as soon as it has every write that was acknowledged up to now. */
   hurry(watcher: Watcher, nowMs = this.ports.nowMs()): void {
     watcher.wantedMs = nowMs
     this.feedOf.get(watcher)?.hurry(nowMs)
@@ -196,7 +208,7 @@ export class Watches {
     return encodeCursor(cursor, view?.everyone.every(isReader) ?? false)
   }
 
-  /** How fresh the events are that a watcher has taken, and the time by the nodes' clocks. */
+  /** Returns how stale a watcher's taken events are, and the median of the members' wall clocks. */
   freshnessOf(watcher: Watcher): { readonly staleMs?: number; readonly wallMs: number } {
     const nowMs = this.ports.nowMs()
     const staleMs = Math.ceil(nowMs - watcher.currentMs)
@@ -320,7 +332,7 @@ export class Watches {
 
   private openFeed(filter: KeyFilter, from: WatchCursor | undefined, level: WatchLevel): Feed {
     this.checkOpen()
-    // If members refused the filter, the polls that all feeds share would fail.
+    // Validates the filter here: if members refused it, the polls that all feeds share would fail.
     parsePeerFilter(filter)
     if (this.feeds.size >= FEEDS_MAX) {
       const message = `${FEEDS_MAX} different watches go through this node already`
@@ -354,8 +366,8 @@ export class Watches {
   }
 
   /**
-   * A watcher that continues from a cursor begins with a feed of its own. Once that one has got as
-   * far as the shared one, the two are merged.
+   * Merges feeds. A watcher that resumes from a cursor begins with a feed of its own. Once that
+   * feed has caught up with the shared feed of its filter, the two are merged.
    * @returns whether some feeds cannot be merged yet.
    */
   private gather(): boolean {
@@ -374,7 +386,6 @@ export class Watches {
     return !isDone
   }
 
-  /** Moves all watchers of one feed to another. */
   private move(from: Feed, to: Feed): void {
     invariant(from !== to, 'watchers move to another feed')
     for (const watcher of from.watchers) {

@@ -6,8 +6,8 @@ import type { BucketService, BucketServiceParts } from './bucket-service'
 import type { ProbeAnswer } from './shared-bucket'
 
 /**
- * Loads the code for files in a bucket when this node has `--files`, or first misses a chunk. A
- * node needs no flag to read from a bucket, because the record of a copy has its address.
+ * Lazily loads the code for files in a bucket: when this node has `--files`, or first misses a
+ * chunk. Reading needs no flag, because a file's `CopyRecord` contains the bucket's address.
  */
 export class BucketLoader {
   private service: BucketService | undefined
@@ -37,7 +37,7 @@ export class BucketLoader {
     this.loaded().tick(membership.view, nowMs)
   }
 
-  /** This node's part of its heartbeats; undefined without `--files`. */
+  /** The bucket's part of this node's heartbeats; undefined without `--files`. */
   load(): FilesLoad | undefined {
     return this.parts.node.settings.filesSetting && this.service?.load()
   }

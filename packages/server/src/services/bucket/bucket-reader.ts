@@ -19,13 +19,13 @@ import {
 import { BoundedMap, CassioError } from '@cassiopeia/protocol'
 import type { RequestBudget } from '../keys/request-budget'
 
-/** Reads in progress, including those that wait for memory: about one for each download. */
+/** Limits reads in progress, including those that wait for memory: about one per download. */
 const READS_MAX = 1_024
-/** The files whose latest list of hashes is kept. A list has up to 128 KiB. */
+/** How many files keep their latest list of chunk hashes cached. A list has up to 128 KiB. */
 const READERS_MAX = 8
-/** The share of a read's time in which the bucket must answer, so that its error is not late. */
+/** The bucket gets this share of a read's remaining time, so that its error arrives in time. */
 const TIME_SHARE = 0.9
-/** Wrong bytes may have been damaged on their way, so they are fetched once more. */
+/** A chunk with a wrong hash is fetched once more: it may have been damaged in transit. */
 const FETCHES_MAX = 2
 const CHECK_SERVER = 'Check that this node has the S3 server to which the file was moved.'
 const REPLACE = 'Put that object back, or upload the same file once more.'
@@ -34,9 +34,9 @@ const BORROWED =
   'after --files-keep once it no longer needs them'
 
 export interface BucketReaderParts {
-  /** Its reads ask only the replicas. */
+  /** Reads only from the replicas, never from a bucket. */
   readonly store: FileStore
-  /** Limits the chunks that are on their way from buckets. */
+  /** Limits the bytes of chunks that are being fetched from buckets. */
   readonly budget: RequestBudget
   readonly signal: AbortSignal
   clusterId(): string
@@ -47,11 +47,11 @@ export interface BucketReaderParts {
 }
 
 /**
- * Finds the chunks that the replicas do not have. The records are read anew for each chunk, so a
- * delete cuts off downloads as it does without a bucket.
+ * Reads from the bucket the chunks that the replicas do not have. A file's records are read again
+ * for each chunk, so that deleting the file stops its downloads, as it does without a bucket.
  */
 export class BucketReader {
-  /** By the id of the copy, whose content never changes. */
+  /** Keyed by the id of the bucket copy, whose content never changes. */
   private readonly readers = new BoundedMap<FileReader>({ entriesMax: READERS_MAX })
   private reads = 0
 
@@ -60,8 +60,9 @@ export class BucketReader {
   /**
    * @returns undefined if there is no such chunk.
    * @throws CassioError as reads do; CASSIO_CORRUPT if the object is missing, archived or wrong;
-   *   CASSIO_UNAVAILABLE if the bucket does not answer or refuses. Released SDKs cannot read the
-   *   codes of buckets, but show the text of this one, try other nodes, and wait.
+   * CASSIO_UNAVAILABLE if the bucket does not answer or refuses. Released SDKs do not know the
+   * buckets' own error codes, but on CASSIO_UNAVAILABLE they show the text, try other nodes, and
+   * wait.
    */
   async read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
     if (this.reads >= READS_MAX) {
@@ -70,7 +71,7 @@ export class BucketReader {
     }
     this.reads += 1
     try {
-      // The chunk may have returned since it was missed, and may have left again after that.
+      // Since the miss, the chunk may have moved back to the replicas, and then out again.
       return (
         (await this.readCopy(name, deadlineMs)) ??
         (await this.readAgain(name)) ??
@@ -111,7 +112,7 @@ export class BucketReader {
       hash = await reader.hashOf(chunk)
       return hash
     } finally {
-      // A reader remembers that a list has failed.
+      // A `FileReader` caches a failure to read its list of hashes, so discard the reader.
       if (hash === undefined) readers.delete(name)
     }
   }
@@ -166,7 +167,7 @@ function damaged(reason: string, advice = REPLACE): CassioError {
 function errorOfRead(cause: CassioError): CassioError {
   const { code, message, advice } = cause
   if (code === 'CASSIO_CORRUPT') return cause
-  // Waiting does not help, and movers and backups must go on with the other files.
+  // An archived object counts as damage: waiting is useless, and movers and backups must go on.
   const { ArchivedObject } = require('@cassiopeia/bucket') as typeof import('@cassiopeia/bucket')
   if (cause instanceof ArchivedObject) return damaged(message, advice)
   return new CassioError('CASSIO_UNAVAILABLE', `the bucket of this file fails: ${message}`, {

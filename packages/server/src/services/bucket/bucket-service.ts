@@ -26,19 +26,19 @@ import { MoverPass } from './mover-pass'
 import { SettingAgreement } from './setting-agreement'
 import { SharedBucket } from './shared-bucket'
 
-/** The pause between passes is this many times what a survey takes, within these limits. */
+/** The pause between passes is this multiple of the survey's duration, within the next limits. */
 const PAUSE_FACTOR = 10
 const PAUSE_MIN_MS = 10_000
 const PAUSE_MAX_MS = 3_600_000
-/** A step that takes longer has waited for the bucket, and cost the node little. */
+/** Caps the rest after a step. A longer step mostly waited for the bucket, at little cost. */
 const REST_MAX_MS = 1_000
-/** Nodes that start together agree within this time, so it is not reported. */
+/** Disagreement on `--files` is reported after this uptime. Starting nodes agree by then. */
 const AGREEMENT_MS = 30_000
 /** A failed read is reported for this long, unless a later one succeeds. */
 const READ_FAILURE_MS = 600_000
-/** Addresses come from records, so their number is not ours to choose. */
+/** Limits the open buckets. Their addresses come from stored records, so there may be many. */
 const BUCKETS_MAX = 16
-/** Other nodes drop a problem with a longer text than 1,000 characters. */
+/** Stays below 1,000 characters: other nodes drop a problem with a longer text. */
 const REASON_LENGTH_MAX = 900
 
 export interface BucketServiceParts {
@@ -62,8 +62,8 @@ interface Failure {
  * - `MoverPass` walks all files, `copy-core.ts` decides on each, and `FileMover` takes the steps.
  * - `BucketReader` finds the chunks that the replicas no longer have.
  *
- * The node whose turn it is to sweep uploads begins passes, unless another one is still in a pass.
- * That only avoids double work: several movers are safe.
+ * Passes are run by the node whose turn it is to sweep uploads (`hasTurn`), unless another node is
+ * still in a pass. That only avoids duplicate work: several movers at a time are safe.
  */
 export class BucketService {
   readonly counts = { outBytes: 0, backBytes: 0, readBytes: 0, failures: 0 } satisfies BucketCounts
@@ -88,7 +88,7 @@ export class BucketService {
     const { node, ports } = parts
     const { memory, filesSetting: wanted } = node.settings
     const { signal } = this.stopping
-    // Each request to a bucket listens to it, and Node warns from the eleventh on.
+    // Each request to a bucket listens to this signal, and Node warns above ten listeners.
     setMaxListeners(0, signal)
     const nowMs = () => node.transport.time.refresh()
     const { bucketAt } = this
@@ -110,7 +110,6 @@ export class BucketService {
     this.startedMs = nowMs()
   }
 
-  /** See `BucketReader.read`. */
   read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
     return this.reader.read(name, deadlineMs)
   }
@@ -123,7 +122,7 @@ export class BucketService {
     const setting = view.map.files
     if (setting === undefined || this.isMoving || node.settings.readOnly) return
     if (!hasTurn(view, node.wallMs())) {
-      // The next mover reports what still fails.
+      // The node that has the turn now reports whatever still fails.
       this.moveFailure = undefined
       return
     }
@@ -132,7 +131,7 @@ export class BucketService {
     void this.runPass(view)
   }
 
-  /** This node's part of its heartbeats. */
+  /** The bucket's part of this node's heartbeats. */
   load(): FilesLoad {
     const { progress, isMoving } = this
     const offer = this.agreement?.offer
@@ -247,7 +246,7 @@ export class BucketService {
     return pass
   }
 
-  /** Keeps below the rate of moves. While the node serves requests, it works half of the time. */
+  /** Sleeps after a step: to respect the rate limit, and to leave clients half of the time. */
   private async rest(bytes: number, tookMs: number): Promise<void> {
     const { node } = this.parts
     if (this.stopping.signal.aborted) return

@@ -8,34 +8,36 @@ import {
 import { type FilesSetting, invariant, LOCAL_FILES } from '@cassiopeia/protocol'
 
 /**
- * Decides the next step of a file between the replicas and a bucket. Pure.
+ * Decides the next step in moving a file between the replicas and a bucket. Pure.
+ *
+ * A "copy" is a file's content in a bucket. Its record goes through these phases, by these steps:
  *
  *          begin           copy          turnBack             retire           after --files-keep
  *   none ───────▶ copying ──────▶ stored ───────▶ returning ───────▶ retired ───────▶ deleting
  *                                 release         restore
  *
- * A copy is also retired from any phase when its file is gone, and from `copying` when the setting
- * has changed.
+ * `release` deletes chunks from the replicas, and `restore` writes them back. A copy is also
+ * retired from any phase when its file is gone, and from `copying` when the setting has changed.
  *
  * The invariant: each chunk of a file is on its replicas, or `isInBucket` holds and the bucket has
- * it. Any number of movers may work at once, and each may stop for any time, because:
+ * the chunk. Any number of movers may work at once, and each may stop for any time, because:
  *
  * 1. A step takes effect in one transaction, and only if the records in that transaction still ask
  *    for the same step. Chunks are deleted and written in that transaction, too. So a late mover
- *    cannot delete a chunk that has returned, nor write one of a deleted file.
+ *    cannot delete a chunk that was restored, nor write a chunk of a deleted file.
  * 2. A copy becomes `stored` only after each object was read back. Requests to a bucket cannot be
- *    fenced, but all puts of one name have the same checked bytes, so a late one changes nothing.
+ *    fenced, but all puts of one name have the same checked bytes, so a late put changes nothing.
  * 3. The copy of a file that exists is retired only while the replicas have all chunks.
- * 4. Objects are deleted only in the phase `deleting`, which no copy leaves. A later copy has
- *    another id, and so other names. A late delete therefore hits nothing that is needed.
+ * 4. Objects are deleted only in the phase `deleting`, which is final. A later copy has another id,
+ *    and so other object names. A late delete therefore hits nothing that is needed.
  *
- * Rejected: deleting chunks by plain writes after a check. It would save rewriting them with a
- * lock, but a mover that stops between check and write could then destroy a file.
+ * Rejected: deleting chunks by plain writes after a check. That would avoid rewriting each chunk to
+ * lock it, but a mover that pauses between the check and the write could destroy a file.
  */
 
-/** A smaller file would cost more in requests and waiting than it saves in space. */
+/** Smaller files stay on the replicas: requests and latency would outweigh the space saved. */
 export const FILE_BYTES_MIN = 512 * 1024
-/** The chunks in one transaction. Readers of these chunks wait for it. */
+/** The chunks per transaction. Few, because readers of these chunks wait for the transaction. */
 const TRANSACTION_CHUNKS = 4
 
 export interface CopyFacts {
@@ -50,7 +52,7 @@ export interface CopyFacts {
 
 export interface Step {
   readonly kind: 'begin' | 'copy' | 'release' | 'turnBack' | 'restore' | 'retire' | 'mark'
-  /** The chunks that it copies, deletes or restores; `to` is not included. */
+  /** The range of chunks that the step copies, deletes or restores; `to` is exclusive. */
   readonly from: number
   readonly to: number
 }
@@ -77,13 +79,13 @@ export function nextStep(facts: CopyFacts): Step | undefined {
   }
   if (phase === 'returning') return left > 0 ? some('restore', TRANSACTION_CHUNKS) : only('retire')
   if (phase !== 'stored') return only('retire')
-  // A file that was deleted and uploaded again under the same id gets a new copy, like any other.
+  // A file that was deleted and uploaded again under the same id has another `storedAtMs`.
   if (!isWanted || copy.storedAtMs !== file.storedAtMs) return only('turnBack')
   if (left > 0) return some('release', TRANSACTION_CHUNKS)
   return file.inBucket ? undefined : only('mark')
 }
 
-/** The record after a step. `begin` and `retire` need an id or the time, and are not handled. */
+/** Returns the record after a step, except `begin` and `retire`, which need an id or the time. */
 export function copyAfter(copy: CopyRecord, { kind, from, to }: Step): CopyRecord {
   if (kind === 'turnBack') return { ...copy, phase: 'returning', next: 0 }
   invariant(from === copy.next && to > from, 'a step continues where the last one ended')
@@ -92,8 +94,8 @@ export function copyAfter(copy: CopyRecord, { kind, from, to }: Step): CopyRecor
 }
 
 /**
- * What becomes of a retired copy now. Objects of another cluster are never deleted: that cluster
- * may still run, as after a trial restore.
+ * Decides what to do with a retired copy now. Objects that another cluster wrote are only
+ * forgotten, never deleted: that cluster may still be running, as after a trial restore.
  */
 export function fateOf(
   copy: CopyRecord,
@@ -106,8 +108,8 @@ export function fateOf(
 }
 
 /**
- * The setting that the cluster should change to, given what each member offers. It changes only
- * when all members offer the same one. So it cannot flap while nodes restart one by one, and no
+ * Returns the setting that the cluster should change to, if all members offer the same new setting.
+ * Unanimity keeps the setting from flapping while nodes restart one by one, and ensures that no
  * file goes to a bucket that a member cannot read.
  */
 export function agreedSetting(

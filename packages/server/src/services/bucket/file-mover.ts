@@ -25,7 +25,7 @@ import { type CopyFacts, copyAfter, fateOf, nextStep, type Step } from './copy-c
 const READ_BACK_BYTES = 4 * 1024 * 1024
 
 export interface FileMoverParts {
-  /** Its reads of chunks ask the bucket. */
+  /** Reads a chunk from the bucket if the replicas lack it. */
   readonly store: FileStore
   readonly clusterId: string
   readonly fileBytesMin: number
@@ -47,7 +47,7 @@ export class FileMover {
     this.files = new Files(parts.store)
   }
 
-  /** Combines records that were read at different times. A step checks them again. */
+  /** Builds an `Upload` from records that may be inconsistent. `take` checks them again. */
   uploadOf(id: Buffer, sha256: Buffer, found: FileRecord | undefined, copy?: CopyRecord): Upload {
     const { clusterId, fileBytesMin } = this.parts
     const file = found?.upload.equals(id) ? found : undefined
@@ -55,8 +55,8 @@ export class FileMover {
   }
 
   /**
-   * Reads the records of an upload. If its id has the copy of another file, the result is about
-   * that file.
+   * Reads the records of an upload. If the copy record under `id` belongs to another file than
+   * `sha256`, the result describes that other file.
    *
    * @param known The file's record, if it has just been read.
    */
@@ -73,7 +73,7 @@ export class FileMover {
   }
 
   /**
-   * @returns false if the records have changed meanwhile, so that the step had no effect.
+   * Takes a step. @returns false if it had no effect, because the records have changed.
    * @throws CassioError as the store and the bucket do. The step may have taken effect.
    */
   async take(upload: Upload, step: Step): Promise<boolean> {
@@ -89,7 +89,7 @@ export class FileMover {
     })
   }
 
-  /** Deletes the objects of a retired copy if their time has come, and then its record. */
+  /** Deletes the objects of a retired copy once `--files-keep` has passed, and then its record. */
   async dispose({ upload, id }: CopyRecord): Promise<void> {
     const { store, clusterId, signal } = this.parts
     const key = retiredKey(upload, id)
@@ -164,7 +164,7 @@ export class FileMover {
     await this.readBack(bucket, name, bytes)
   }
 
-  /** The bytes have passed the check of their hashes, so an equal object passes it too. */
+  /** Compares the stored object with `bytes`, whose hashes have already been checked. */
   private async readBack(bucket: Bucket, name: string, bytes: Buffer): Promise<void> {
     const { signal } = this.parts
     for (let offset = 0; offset < bytes.length; offset += READ_BACK_BYTES) {
@@ -182,7 +182,7 @@ export class FileMover {
 
   /** The chunks of a step in one buffer. Each has been checked against its hash. */
   private async contentOf({ sha256, file }: Upload, { from, to }: Step): Promise<Buffer> {
-    // Reading far ahead would exceed the mover's memory.
+    // Files in a bucket are read far ahead, which would exceed the mover's memory.
     const record = { ...file!, inBucket: false }
     const start = from * record.chunkBytes
     const bytes = Buffer.allocUnsafe(Math.min(record.size, to * record.chunkBytes) - start)

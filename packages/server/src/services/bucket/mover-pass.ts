@@ -10,15 +10,15 @@ import { CassioError, type FilesProgress } from '@cassiopeia/protocol'
 import { fateOf, nextStep, type Step } from './copy-core'
 import { FileMover, type FileMoverParts, type Upload } from './file-mover'
 
-/** After this many failures in a row, a pass leaves out the other files of that bucket. */
+/** After this many failures in a row, a pass skips the remaining files of that bucket. */
 const FAILURES_MAX = 3
-/** The key of a current copy ends with its upload. That of a retired one is longer. */
+/** A current copy's key ends with its upload id. A retired copy's key is longer. */
 const CURRENT_KEY_BYTES = COPIES_PREFIX.length + ID_BYTES
 
 export interface MoverPassParts extends FileMoverParts {
   /** Runs a step that handles this many bytes of chunks, and then pauses. */
   paced(kind: Step['kind'], bytes: number, run: () => Promise<boolean>): Promise<boolean>
-  /** See `SharedBucket.require`. */
+  /** Resolves if all live members reach the same bucket at this address. */
   requireShared(address: string): Promise<void>
   onFailed(error: CassioError, sha256: Buffer | undefined): void
 }
@@ -62,8 +62,8 @@ export class MoverPass {
       async (copy, isDue) => {
         if (!isDue) return
         await this.unlessBroken(copy.address, async () => {
-          // On another server the deletes would succeed, and the objects would be forgotten.
-          // A former bucket is on the same server as the present one, and may refuse a probe.
+          // On the wrong S3 server the deletes would succeed, and the real objects would leak.
+          // Probe the current bucket: a former bucket is on the same server, but may refuse probes.
           await this.parts.requireShared(this.parts.setting().address)
           await this.mover.dispose(copy)
         })
@@ -130,7 +130,7 @@ export class MoverPass {
     try {
       return (await this.unlessBroken(address, paced)) ?? false
     } catch (error) {
-      // It is no failure that a file was deleted or replaced while it was read.
+      // A file that was deleted or replaced during the step does not count as a failure.
       if ((await this.mover.find(upload.id, upload.sha256)).file === undefined) return false
       throw error
     }
@@ -146,7 +146,7 @@ export class MoverPass {
       const isPartial = kind === 'copy' || kind === 'restore'
       const doneBytes = isPartial ? copy!.next * file.chunkBytes : 0
       const leftBytes = kind === 'release' || kind === 'retire' ? 0 : file.size - doneBytes
-      // Files that were uploaded after the survey were never added.
+      // Clamp at 0: files that were uploaded after the survey were never added.
       counts.waitingFiles = Math.max(0, counts.waitingFiles + sign)
       counts.waitingBytes = Math.max(0, counts.waitingBytes + sign * leftBytes)
     } else if (copy !== undefined) {
@@ -155,7 +155,7 @@ export class MoverPass {
     }
   }
 
-  /** Each request to a bucket that is down takes minutes to fail, so few are tried. */
+  /** Skips `run` for a bucket that keeps failing, because each failure can take minutes. */
   private async unlessBroken<Result>(
     address: string,
     run: () => Promise<Result>,
@@ -167,7 +167,7 @@ export class MoverPass {
       this.failures.delete(address)
       return result
     } catch (error) {
-      // Damage concerns one file. Counting it would let a few damaged files stop all later ones.
+      // Corruption affects one file. If it counted, a few damaged files would stop the pass.
       const isOfFile = (error as CassioError).code === 'CASSIO_CORRUPT'
       if (!isOfFile) this.failures.set(address, failures + 1)
       throw error

@@ -29,8 +29,8 @@ export interface SettingAgreementParts {
 
 /**
  * Brings this node's `--files` into the cluster map. A node offers its setting in its heartbeats
- * once it has written, read and deleted an object there. The leader of the voters changes the map
- * when all members are live, offer the same, and reach the same bucket by it.
+ * once it has written, read and deleted an object in the bucket. The leader of the voters changes
+ * the map when all members are live, offer the same setting, and reach the same bucket with it.
  */
 export class SettingAgreement {
   offer: FilesSetting | undefined
@@ -43,7 +43,6 @@ export class SettingAgreement {
 
   constructor(private readonly parts: SettingAgreementParts) {}
 
-  /** Call it regularly. */
   tick(view: ClusterView, nowMs: number): void {
     const { wanted, membership } = this.parts
     if (wanted.address === LOCAL_FILES) this.offer = wanted

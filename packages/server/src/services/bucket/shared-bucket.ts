@@ -7,20 +7,21 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
 
 /**
- * Proves that an address means the same bucket to all live members. Each node finds the server by
- * its own variables, so equal addresses prove nothing.
+ * Proves that an address means the same bucket to all live members. Each node finds the S3 server
+ * through its own environment variables, so equal addresses prove nothing.
  *
  * 1. This node writes random bytes into its probe object, and reads them back.
  * 2. Every other live member reads that object through its own server, and returns the bytes.
- * 3. The proof holds until a member starts or returns, and for `PROOF_MS` at most.
+ * 3. The proof holds until a member starts or comes back, and for `PROOF_MS` at most.
  *
  * Rejected: comparing endpoints, because one server may have several names and one name several
- * servers. Also a lasting mark in the bucket, because a copy of the bucket has the mark too.
+ * servers. Also rejected: a permanent marker object, because a copy of the bucket would have it
+ * too.
  */
 
-/** A name may come to mean another server without a restart. */
+/** A proof expires, because a host name may come to mean another server without a restart. */
 const PROOF_MS = 600_000
-/** The time for each request to the bucket. A failed check is not repeated any sooner. */
+/** The timeout of each request to the bucket, and the minimum wait after a failed check. */
 const REQUEST_MS = 10_000
 const ANSWER_MS = REQUEST_MS + 5_000
 const PROBE_BYTES = 16
@@ -46,7 +47,7 @@ export type ProbeAnswer = { readonly bytes: Buffer | null } | { readonly failure
 class NoAnswer extends CassioError {}
 
 interface Check {
-  /** The address, and the members with their generations. */
+  /** What was checked: the address, and the members' ids with their restart generations. */
   readonly subject: string
   readonly endedMs: number
   readonly failure: CassioError | undefined
@@ -60,17 +61,17 @@ export class SharedBucket {
   constructor(private readonly parts: SharedBucketParts) {}
 
   /**
-   * Resolves if all live members reach this node's bucket at the address. Below
-   * `FeatureLevel.sharedBucket` they cannot be asked, and are assumed to.
-   * @throws CassioError that names the other members; as the bucket does.
+   * Resolves if all live members reach the same bucket at `address` as this node. Below
+   * `FeatureLevel.sharedBucket` the members cannot be asked, so it always resolves.
+   * @throws CassioError that names the members that differ; the bucket's errors.
    */
   require(address: string): Promise<void> {
     return this.prove(address, PROOF_MS)
   }
 
   /**
-   * Finds a member with another bucket before a file has to move. It sends requests only after a
-   * member has started, or a check has failed.
+   * Detects a member with a different bucket early, before a file has to move. It sends requests
+   * only after a member has started, or a check has failed.
    * @throws CassioError as `require`, unless a member has merely not answered.
    */
   async watch(address: string): Promise<void> {
@@ -172,7 +173,7 @@ export async function withProbe<Result>(
     const message = `${bucket.address} does not return what it is given`
     throw new CassioError('CASSIO_UNAVAILABLE', message, { advice: 'Check the S3 server.' })
   } finally {
-    // Object Lock or a policy may forbid it. Files can be stored and read all the same.
+    // Object Lock or a policy may forbid deletes. Files can still be stored and read.
     await bucket.delete(name, options).catch(() => {})
   }
 }

@@ -11,12 +11,12 @@ import {
   unapplied,
 } from './staging'
 
-/** A transaction copies at most this many bytes of pages, and only if a header can list them. */
+/** The most bytes that a transaction copies. The copy's header must also be able to list them. */
 const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
 
 /**
  * Copies a large collection within a transaction. The copy is a new generation.
- * @param limit Whether it may have one page, or as much as a header can list.
+ * @param limit 'page' allows one page; 'whole' allows up to `TRANSACTION_BYTES_MAX`.
  * @throws CopyLimitError.
  */
 export function copyInTransaction(
@@ -82,11 +82,11 @@ export interface CopyOrder {
 }
 
 /**
- * Copies a large collection of any size through a `Staging`. Each page has its own time limit. The
- * copy takes effect in a transaction that finds the source unchanged since the first page.
+ * Copies a large collection of any size through a `Staging`. Each page has its own time limit. A
+ * final transaction commits the copy if the source is unchanged since the first page.
  *
- * @returns whether it was copied: not if the target has a value that must stay. Undefined if the
- *   source has changed in each attempt, or is no large collection any more.
+ * @returns true if copied; false if the target exists and must not be replaced; undefined if the
+ * source has changed during every attempt, or is no longer a large collection.
  * @throws CassioError.
  */
 export function copyInPages(

@@ -32,7 +32,7 @@ export interface EraserParts {
   readonly deadlineMs: () => number
 }
 
-/** Deletes the cells of one dead generation. Every method may be repeated after it has failed. */
+/** Deletes the cells of a dead generation (see `generation-sweeper.ts`). Safe to retry. */
 export class GenerationEraser {
   private readonly upper: Buffer
   /** The elements below this key are deleted. */
@@ -46,7 +46,7 @@ export class GenerationEraser {
     ;({ lower: this.lower, upper: this.upper } = elementKeysOf(prefix))
   }
 
-  /** Deletes the next elements that a quorum has. @returns whether more may follow. */
+  /** Deletes the next batch of elements, as read at QUORUM. Returns whether more may follow. */
   async step(): Promise<boolean> {
     const { partitions, counters, deadlineMs } = this.parts
     const { lower, upper, partition } = this
@@ -64,12 +64,12 @@ export class GenerationEraser {
     return !isComplete
   }
 
-  /** Records in a cell that the elements were deleted. Its stamp says when. */
+  /** Writes the mark: a cell whose stamp records when the elements were deleted. */
   async mark(): Promise<void> {
     await this.write([markKeyOf(this.prefix)], 0, undefined)
   }
 
-  /** Deletes the mark, and then the first cell, after which no search finds the generation. */
+  /** Deletes the mark, and then the generation's first cell, by which searches find it. */
   async finish(mark: Buffer): Promise<void> {
     const { serial, counters, deadlineMs } = this.parts
     await this.write([markKeyOf(this.prefix)], CellFlag.tombstone, mark)

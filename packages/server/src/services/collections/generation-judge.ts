@@ -12,22 +12,25 @@ import type { SerialService } from '../../replication/paxos/serial-service'
 import { firstKeyOf, type GenerationPrefix, refersTo } from './generation-keys'
 
 /**
- * Decides whether a generation is dead, by three atomic reads:
+ * Decides whether a generation is dead. A generation is the set of cells that hold the elements of
+ * one large collection. It is dead once no key's header refers to it. Its *first cell* names the
+ * key that has the header. The decision takes three atomic reads:
  *
  * 1. The first cell, which names a key.
  * 2. That key. If its header refers to the generation, the generation is live.
  * 3. The first cell again. If it has not been written since step 1, the generation is dead.
  *
- * Proof. A header gets to another key only in a transaction that also writes the first cell. None
- * took place between steps 1 and 3, so at step 2 no other key had the header, and this one did not
- * either. A header is only ever made from the one before, so there will never be one again.
+ * Proof. A header moves to another key only in a transaction that also writes the first cell. No
+ * such transaction took place between steps 1 and 3, so at step 2 no other key had the header, and
+ * the named key did not either. A header is only ever derived from the previous header, so the
+ * generation will never have a header again.
  *
  * Without step 3, a RENAME between steps 1 and 2 would look like a deletion. Comparing the named
  * key instead of the stamp would miss a RENAME there and back.
  *
- * Step 2 must be final. A header that has expired by this node's clock has not by a slower one,
- * where PERSIST could still save it. So it is replaced by a tombstone, and only once the time has
- * certainly passed.
+ * Step 2 must be final. A header that has expired by this node's clock may still be live on a node
+ * with a slower clock, where PERSIST could save it. So an expired header is replaced by a
+ * tombstone, and only once its expiry time has certainly passed.
  */
 
 /** 'unknown': the generation has no first cell, or was renamed meanwhile. */
@@ -43,7 +46,6 @@ export interface JudgeParts {
   readonly deadlineMs: () => number
 }
 
-/** See the steps at the top of this file. */
 export class GenerationJudge {
   constructor(private readonly parts: JudgeParts) {}
 
@@ -65,11 +67,11 @@ export class GenerationJudge {
     return (await this.readFirst(prefix)).changed === first.changed
   }
 
-  /** @returns undefined if the key does not refer to the generation, whatever a clock says. */
+  /** Returns the key's header; undefined if it will never again refer to the generation. */
   private async headerUnder(key: Buffer, prefix: GenerationPrefix): Promise<Buffer | undefined> {
     const { serial, stamper, deadlineMs } = this.parts
-    // A round is avoided where possible: it would write the key again, above a write at ONE that
-    // the majority has not seen yet.
+    // Avoid a Paxos round where possible: the round would rewrite the key, and so override a write
+    // at ONE that the majority has not seen yet.
     const agreed = await serial.lookUpCell(key, deadlineMs())
     if (agreed !== undefined) {
       const { cell } = agreed
@@ -86,7 +88,7 @@ export class GenerationJudge {
       | undefined
   }
 
-  /** If the key has no value, a tombstone is written. That is no change for WATCH or watches. */
+  /** Makes a missing value final by writing a tombstone, which WATCH and watches do not see. */
   private readForGood({ value }: KeyState, prefix: GenerationPrefix): Effect {
     if (value !== undefined) return { result: headerIn(value, prefix) }
     const { clock, stamper } = this.parts

@@ -10,7 +10,7 @@ import {
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 
-/** Names a generation: the bytes with which the keys of all its cells begin. */
+/** The key prefix of all cells of a generation: the elements of one large collection. */
 export type GenerationPrefix = Buffer
 
 export const PREFIX_BYTES: number = COLOCATED_REST_AT + STAMP_BYTES
@@ -18,7 +18,7 @@ const FIRST_NAME = Buffer.of(0)
 const MARK_NAME = Buffer.of(0, 0)
 const LOWEST_ELEMENT = Buffer.of(1)
 
-/** The colocated keys of all keyspaces. */
+/** The range of all colocated keys: hidden keys that name their own partition. */
 export const COLOCATED_KEYS: { readonly lower: Buffer; readonly upper: Buffer } = Object.freeze({
   lower: COLOCATED_KEY_PREFIX,
   upper: afterPrefix(COLOCATED_KEY_PREFIX)!,
@@ -32,7 +32,7 @@ export function generationKeysIn(keyspaceId: number): { lower: Buffer; upper: Bu
 
 /** Whether the header at `bytes[at]` refers to a generation. */
 export function refersTo(bytes: Buffer, at: number, prefix: GenerationPrefix): boolean {
-  // The token and the generation are adjacent in a header, as they are in a key.
+  // The partition token and the generation id are adjacent in a header, as in a key.
   const shift = at + HeaderField.token - COLOCATED_TOKEN_AT
   for (let i = COLOCATED_TOKEN_AT; i < PREFIX_BYTES; i += 1) {
     if (bytes[shift + i] !== prefix[i]) return false
@@ -48,13 +48,13 @@ export function firstKeyOf(prefix: GenerationPrefix): Buffer {
   return Buffer.concat([prefix, FIRST_NAME])
 }
 
-/** Whether the key at `bytes[at]` may be that of a first cell or mark. Quick, but not exact. */
+/** A quick test for the key of a generation's first cell or mark. It has false positives. */
 export function mayBeFirstKey(bytes: Buffer, at: number, length: number): boolean {
   const isColocated = bytes[at] === RESERVED_BYTE && length > PREFIX_BYTES
   return isColocated && bytes[at + PREFIX_BYTES] === FIRST_NAME[0]
 }
 
-/** The key of the cell which says that a dead generation's elements were deleted once. */
+/** The key of the mark: a cell that records the first deletion of a generation's elements. */
 export function markKeyOf(prefix: GenerationPrefix): Buffer {
   return Buffer.concat([prefix, MARK_NAME])
 }

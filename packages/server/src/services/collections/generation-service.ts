@@ -16,7 +16,7 @@ import { KnownHeaders } from './known-headers'
 
 /** The first search begins this long after the start, or after one interval if that is shorter. */
 const FIRST_SEARCH_MS = 60_000
-/** At most this many generations are noticed between two ticks. The search finds the others. */
+/** Limits the ended generations that are queued per tick. The regular search finds the rest. */
 const NOTICED_MAX = 16_384
 
 export interface GenerationServiceParts
@@ -28,28 +28,30 @@ export interface GenerationServiceParts
 }
 
 /**
- * Frees the space of large collections that were deleted, replaced or have expired. This class
- * decides when to look, and loads the other parts when there is something to look at:
+ * Frees the space of large collections that were deleted, replaced or have expired. The elements of
+ * a large collection are cells with a common key prefix, called a generation. The collection's key
+ * holds only a header that refers to the generation, so deleting the key leaves the elements
+ * behind. This class decides when to look for them, and loads the other parts when needed:
  *
- * - `KnownHeaders` notices most ends of a generation within seconds;
+ * - `KnownHeaders` notices within seconds when most headers disappear;
  * - `LocalGenerations` finds all generations of a partition, once in each `repairIntervalMs`;
  * - `GenerationSweeper` has the steps of a removal, and `SweepJobs` runs them;
  * - `GenerationJudge` decides whether a generation is dead, and `GenerationEraser` deletes it;
- * - `TrimmedCells` deletes what trims have left in live generations.
+ * - `TrimmedCells` deletes the cells that trims have left in live generations.
  *
  * A node does this for the partitions whose repair it leads.
  */
 export class GenerationService {
   private readonly known = new KnownHeaders((...ended) => this.onEnded(...ended))
-  /** Generations that may have ended since the last tick, and in the tick before. */
+  /** Generations that may have ended since the last tick. `due` has those of the tick before. */
   private noticed: GenerationPrefix[] = []
   private due: GenerationPrefix[] = []
-  /** The partitions that may have first cells. Before the first search, the store may have more. */
+  /** The partitions that may hold generations. Incomplete until `listPartitions` has run. */
   private readonly populated = new Set<number>()
   private hasListed = false
-  /** The number of partitions in the first map. Later ones have no cells from before the start. */
+  /** The partition count at startup. Partitions added later cannot have older cells. */
   private partitionsAtStart: number | undefined
-  /** The number of cells that had arrived in each partition that a search found settled. */
+  /** For each partition found 'settled': its count of cell arrivals at that search. */
   private readonly settledAt = new Map<number, number>()
   private sweeper: GenerationSweeper | undefined
   private nextSearchMs: number
@@ -123,7 +125,7 @@ export class GenerationService {
     const arrivals = local.cutoffs.arrivals[partition]!
     if (this.settledAt.get(partition) === arrivals) return
     this.settledAt.delete(partition)
-    // The search must see all cells that have been counted.
+    // The search must see every cell that `arrivals` has counted.
     await store.settled()
     const finding = await this.load().search(partition)
     if (finding === 'settled') this.settledAt.set(partition, arrivals)

@@ -23,19 +23,20 @@ import { JOBS_MAX, type NextStep, SweepJobs, type SweepStep } from './sweep-jobs
 import { TrimmedCells, type TrimmedCellsParts } from './trimmed-cells'
 
 /**
- * Removes dead generations. Each goes through these steps:
+ * Removes dead generations: the elements of large collections that no header refers to any more.
  *
- * 1. `GenerationJudge` finds it dead.
- * 2. The sweeper waits. Commands that still have the header read elements meanwhile, and would take
- *    a tombstone below the header's latest stamp for a removed item. After `clockAheadMaxMs` this
- *    node's stamps are above that one, and after `repairLagMs` such reads have ended.
- * 3. The elements are deleted, and then the mark is written, with a stamp above all of theirs.
- * 4. When repair has proven the partition beyond the mark, the elements are deleted again. Step 3
- *    has missed cells that were still on their way or on a minority; now no more can come.
- * 5. The mark and the first cell are deleted.
+ * 1. `GenerationJudge` finds the generation dead.
+ * 2. The sweeper waits, because commands that still have the header may be reading elements. They
+ *    would mistake a tombstone older than the header's latest stamp for a removed element. After
+ *    `clockAheadMaxMs` this node's stamps are above that stamp, and after `repairLagMs` such reads
+ *    have ended.
+ * 3. The elements are deleted. Then a cell called the mark is written, with a later stamp.
+ * 4. When repair has proven the partition up to the mark's stamp, the elements are deleted again.
+ *    Step 3 missed cells that were still in flight or only on a minority; now no more can appear.
+ * 5. The mark and the generation's first cell are deleted.
  *
- * Only the mark is durable. After a restart, or on another leader, a generation without one begins
- * again at step 1. Several nodes may work on one generation without harm.
+ * Only the mark is durable. After a restart, or on another leader, a generation without a mark
+ * begins again at step 1. Several nodes may work on one generation without harm.
  *
  * Rejected: a filter in compaction. Replicas would drop cells at different times, and repair would
  * copy them back.
@@ -57,7 +58,7 @@ export interface SweeperParts
   readonly onFailed: (error: Error) => void
 }
 
-/** The result of a search in a partition. 'settled': nothing can end without a write to it. */
+/** What a search found in a partition. 'settled': no generation can die without a write to it. */
 export type Finding = 'empty' | 'settled' | 'unsettled'
 
 /** The search rests after this many generations, for `SEARCH_RESTS` times as long as they took. */
@@ -69,7 +70,6 @@ const JOB_RESTS = 3
 const IDLE_MS = 200
 const REST_MS_MAX = 1_000
 
-/** See the steps at the top of this file. */
 export class GenerationSweeper {
   private readonly judge: GenerationJudge
   private readonly local: LocalGenerations
@@ -78,7 +78,7 @@ export class GenerationSweeper {
   private readonly sleepers = new Set<Sleeper>()
   /** How many generations the search has visited since its last rest, and how long that took. */
   private readonly searched = { generations: 0, ms: 0 }
-  /** The number of clients' requests, and when it was last seen to rise. */
+  /** The count of client requests, and when that count was last seen to rise. */
   private served = { requests: 0, atMs: 0 }
   private closed = false
 
@@ -95,7 +95,6 @@ export class GenerationSweeper {
     })
   }
 
-  /** Call this regularly. */
   tick(): void {
     this.jobs.tick()
   }
@@ -141,9 +140,9 @@ export class GenerationSweeper {
   }
 
   /**
-   * A generation that this node's replica shows to be live needs no request. If the replica is
-   * behind, a later search finds out.
-   * @returns whether the generation is settled.
+   * Schedules any work for a generation. If this node's replica shows it to be live, no other node
+   * is asked. If the replica is behind, a later search notices.
+   * @returns whether the generation can only die by a write to this partition.
    */
   private async visit({ prefix, key, mark }: LocalGeneration, partition: number): Promise<boolean> {
     const { cutoffs, stamper, onHeader, view } = this.parts
@@ -219,7 +218,7 @@ export class GenerationSweeper {
   }
 }
 
-/** A full disk takes only tombstones. The next search then finds no mark, and begins again. */
+/** Ignores a full disk, which takes only tombstones. The next search then starts over. */
 async function markUnlessFull(eraser: GenerationEraser): Promise<void> {
   await eraser.mark().catch((error: CassioError) => {
     if (error.code !== 'CASSIO_DISK_FULL') throw error

@@ -12,12 +12,12 @@ import {
 } from '@cassiopeia/protocol'
 import { type GenerationPrefix, refersTo } from './generation-keys'
 
-/** At most this many headers are remembered, and as many again of very large collections. */
+/** Limits the remembered headers. As many again are allowed for very large collections. */
 const HEADERS_MAX = 8_192
 const VERY_LARGE_BYTES = 1024 * 1024
 /** Longer keys are not remembered, so that all entries together take a few megabytes. */
 const KEY_BYTES_MAX = 512
-/** The bits of a hash that V8 keeps in a map without allocating a number. */
+/** Masks a hash to a small integer, which V8 stores in a map without allocating. */
 const HASH_BITS = 0x3fff_ffff
 
 interface KnownHeader {
@@ -28,9 +28,9 @@ interface KnownHeader {
 }
 
 /**
- * Remembers which keys of this node's replica have headers, to notice when one is deleted, replaced
- * or expires. A plain write does not read what it replaces, so nothing else knows that. This is
- * only a hint: the regular search finds what it misses. Pure.
+ * Remembers which keys in this node's replica hold the header of a large collection, to notice when
+ * a header is deleted, replaced or expires. Nothing else can tell, because a plain write does not
+ * read what it replaces. This is best effort: the regular search finds what it misses. Pure.
  */
 export class KnownHeaders {
   private readonly byHash = new Map<number, KnownHeader>()
@@ -57,7 +57,7 @@ export class KnownHeaders {
     if (isHeader) this.add(slot, cell, at, partition)
   }
 
-  /** Reports the headers that have expired by then. */
+  /** Reports the headers that have expired by `passedMs`. */
   expire(passedMs: number): void {
     if (this.earliestExpiryMs > passedMs) return
     this.earliestExpiryMs = Number.POSITIVE_INFINITY
@@ -99,7 +99,7 @@ export class KnownHeaders {
   }
 }
 
-/** Returns a copy that does not keep a part of Node's pool alive. */
+/** Returns a copy that does not keep a slab of Node's buffer pool alive. */
 function unpooled(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length)
   copy.set(bytes)

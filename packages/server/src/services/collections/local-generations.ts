@@ -15,19 +15,19 @@ import {
   PREFIX_BYTES,
 } from './generation-keys'
 
-/** Enough for the longest two keys of elements. */
+/** Enough for the keys of any two elements. */
 const PAGE_BYTES = 16 * 1024
 
-/** A generation as this node's replica has it. A quorum may have something newer. */
+/** A generation, the cells of one large collection, in this node's possibly stale replica. */
 export interface LocalGeneration {
   readonly prefix: GenerationPrefix
-  /** The key that the first cell names. Undefined if there is no first cell. */
+  /** The collection's key, as the generation's first cell names it, if there is that cell. */
   readonly key: Buffer | undefined
-  /** It may outlast the first cell, if a second node has written it late. */
+  /** The sweeper's mark. It may outlast the first cell, if a second node has written it late. */
   readonly mark: Buffer | undefined
 }
 
-/** Finds the generations in this node's store. It takes one seek for each, whatever its size. */
+/** Finds the generations in this node's store, with one seek per generation of any size. */
 export class LocalGenerations {
   constructor(private readonly store: Pick<CellStore, 'read' | 'readRange'>) {}
 
@@ -59,7 +59,7 @@ export class LocalGenerations {
     })
   }
 
-  /** Tombstones count as cells here, so that a deleted generation is skipped and not walked. */
+  /** Reads the next two cells, even tombstones, so that a deleted generation is not walked. */
   private twoCells(partition: number, lower: Buffer, upper: Buffer): Promise<Buffer[]> {
     const limits = { cellsMax: 2, bytesMax: PAGE_BYTES, withTombstones: true, keysOnly: true }
     return new Promise((resolve, reject) => {

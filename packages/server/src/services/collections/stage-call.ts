@@ -17,8 +17,8 @@ import { generationOf, Staging } from './staging'
 const ID_BYTES_MAX = 64
 
 /**
- * Serves a client's call 'stage'. Every step may be repeated.
- * @throws CassioError CASSIO_INVALID, CASSIO_VALUE_TOO_LARGE, and like all transactions.
+ * Serves a client's call 'stage', which uploads a large collection in pages. Safe to retry.
+ * @throws CassioError CASSIO_INVALID, CASSIO_VALUE_TOO_LARGE, and the errors of transactions.
  */
 export async function answerStage(
   node: NodeContext,
@@ -34,7 +34,7 @@ export async function answerStage(
   if (params.do === 'discard') return staging.discard().then(() => ({}))
   if (params.do === 'append') {
     checkPage(params.page)
-    // The pages go to a hidden key, to which no quota applies.
+    // The pages go to a hidden key, to which no quota applies, so check the target's quota here.
     keyspaces.checkQuota(key)
     const id = await staging.append(params.number, params.page, deadlineMs)
     return { generation: Buffer.from(id, 'latin1') }
@@ -79,7 +79,7 @@ function checkPage(page: Buffer): void {
     throw new CassioError('CASSIO_INVALID', `the page is invalid: ${(error as Error).message}`)
   }
   const count = items.type === DataType.hash ? items.count / 2 : items.count
-  // A stream's first item is its head.
+  // A stream's first item holds its metadata, and is not an entry.
   if (count <= STAGED_ITEMS_MAX + Number(items.type === DataType.stream)) return
   const message = `a page may have ${STAGED_ITEMS_MAX} items, and this one has ${count}`
   throw new CassioError('CASSIO_VALUE_TOO_LARGE', message, { advice: 'Send smaller pages.' })

@@ -19,19 +19,19 @@ import type { AtomicKeys } from '../keys/transaction-keys'
  * Builds a collection that is too large for one transaction:
  *
  * 1. Its pages are appended one by one, under a hidden key. That key lies in the partition of the
- *    user's key, so the elements do too. It expires an hour after the last page.
+ *    user's key, so the elements do too. The hidden key expires an hour after the last page.
  * 2. One transaction renames it to the user's key. Clients see the old value or all of the new one.
  *
- * An abandoned collection is an expired key like any other, so its removal needs no further rule.
- * The number of pages is kept in an element, so that a page which is sent twice is added once.
+ * An abandoned collection is an expired key like any other, so it needs no special cleanup. The
+ * number of pages is kept in an element, so that a page that is sent twice is added only once.
  */
 
 const STAGED_MS = 3_600_000
-/** `inAttempts` begins a collection at most this often. */
+/** How often `inAttempts` tries to build a collection. */
 const ATTEMPTS_MAX = 3
-/** The name of the element that counts the pages. No data type uses this kind. */
+/** The name of the element that counts the pages. No data type's names begin with this byte. */
 const PAGES = Buffer.of(255)
-/** A hidden key has this in place of a generation. No generation has the time 0. */
+/** Takes the place of the generation id in a hidden key. No real generation has the time 0. */
 const NO_GENERATION = Buffer.alloc(STAMP_BYTES)
 
 export interface StagingParts {
@@ -40,11 +40,11 @@ export interface StagingParts {
   wallMs(): number
 }
 
-/** One collection that is being built for a key. It keeps no state, so any node can go on. */
+/** One collection that is being built for a key. It is stateless, so any node can continue. */
 export class Staging {
   readonly hiddenKey: Buffer
 
-  /** @param id Differs from that of all other collections that are built for this key. */
+  /** @param id Distinguishes this collection from all others that are built for this key. */
   constructor(
     private readonly parts: StagingParts,
     private readonly key: Buffer,
@@ -52,7 +52,7 @@ export class Staging {
   ) {
     const { partitionBits } = parts.settings
     const partition = partitionOfKey(key, partitionBits)
-    // The user's key is part of the name, so the permission to write it covers the hidden key.
+    // The name depends on the user's key, so the permission to write that key covers this one.
     const name = Buffer.from(sha256Hex(`${sha256Hex(key)} ${id.toString('hex')}`), 'hex')
     const token = tokenOfPartition(partition, partitionBits)
     this.hiddenKey = colocatedKey(token, Buffer.concat([NO_GENERATION, name]), keyspaceIdOfKey(key))
@@ -99,7 +99,7 @@ export class Staging {
   /**
    * Replaces the key's value by the collection, as part of a transaction.
    * @param pages How many pages were added.
-   * @throws CassioError CASSIO_INVALID if the collection has expired, or has other pages.
+   * @throws CassioError CASSIO_INVALID if the collection has expired, or has another page count.
    */
   commit(keys: AtomicKeys, pages: number, expiryMs: number): void {
     const { hiddenKey, key } = this
@@ -122,15 +122,15 @@ export class Staging {
 }
 
 export interface StagingCaller {
-  /** Returns bytes that differ in each call on each node. */
+  /** Returns a new id that is unique across calls and nodes. */
   readonly newId: () => Buffer
   /** @throws CassioError if the client has gone, or a keyspace was dropped since it began. */
   readonly check: () => void
 }
 
 /**
- * Builds a collection for a key, and begins again as long as `attempt` returns undefined.
- * @returns undefined if it has done so each time.
+ * Calls `attempt` with a fresh `Staging` until it returns a result, up to `ATTEMPTS_MAX` times.
+ * @returns undefined if no attempt had a result.
  */
 export async function inAttempts<Result>(
   parts: StagingParts,
@@ -151,7 +151,7 @@ export async function inAttempts<Result>(
   return undefined
 }
 
-/** A page that may have been added has changed none of the user's keys. */
+/** Rethrows an error of `append` as not applied, since staging changes no key of the user. */
 export function unapplied({ code, message, causes }: CassioError): never {
   throw new CassioError(code, message, { causes, applied: 'none' })
 }

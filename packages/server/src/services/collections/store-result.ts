@@ -9,7 +9,6 @@ import {
   unapplied,
 } from './staging'
 
-/** Says how to compute a collection from other keys. */
 export interface ResultOrder<Cursor> {
   readonly to: Buffer
   /** All keys that the result depends on. */
@@ -21,10 +20,10 @@ export interface ResultOrder<Cursor> {
 }
 
 /**
- * Stores a result of any size through a `Staging`. Each page has its own time limit. The result
- * appears in a transaction that finds all sources unchanged since the first page.
+ * Stores a result of any size through a `Staging`. Each page has its own time limit. A final
+ * transaction commits the result if all sources are unchanged since the first page.
  *
- * @returns the number of its items; undefined if a source has changed in each attempt.
+ * @returns the number of items; undefined if a source has changed during every attempt.
  * @throws the errors of `order`; CassioError.
  */
 export function storeInPages<Cursor>(
@@ -51,7 +50,7 @@ async function storeOnce<Cursor>(
   }
   let pages = 0
   const append = (value: Buffer) => staging.append(pages++, value).catch(unapplied)
-  // A page is kept until another one follows, so that a small result takes the small form.
+  // Hold a page back until the next one, so that a single page becomes a small collection.
   let last: Buffer | undefined
   do {
     check()

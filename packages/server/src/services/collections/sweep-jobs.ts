@@ -1,18 +1,18 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** At most this many generations wait or are worked on. The search pauses beyond that. */
+/** Limits the generations that are queued or being worked on. The search pauses at this limit. */
 export const JOBS_MAX = 16_384
-/** Small generations take several syncs each, so this many are worked on at a time. */
+/** How many jobs run at a time. Even a small generation waits for several disk syncs. */
 const LANES = 8
 /** A job that has failed this often is left to the next search. */
 const FAILURES_MAX = 3
 
-/** One step of the work on a generation. @returns what follows; undefined if it is done. */
+/** One step of the work on a generation. Returns the next step; undefined after the last. */
 export type SweepStep = () => Promise<NextStep | undefined>
 
 export interface NextStep {
   readonly step: SweepStep
-  /** Whether it must wait for the delay. */
+  /** Whether the step must wait for `delayMs` first. */
   readonly isDelayed?: boolean
 }
 
@@ -23,7 +23,7 @@ interface Job {
 }
 
 export interface SweepJobsParts {
-  /** The delay, also after a failure, by the clock `nowMs`. */
+  /** How long a delayed step or a retry waits, by the clock `nowMs`. */
   readonly delayMs: number
   readonly nowMs: () => number
   /** Runs a step, and then rests for as long as the node needs. */
@@ -32,12 +32,12 @@ export interface SweepJobsParts {
 }
 
 /**
- * The generations that are being worked on, with one job for each. Jobs take turns after each step,
- * so a huge generation does not keep the others waiting.
+ * Runs the sweeper's jobs, one for each generation (the cells of one large collection). Jobs take
+ * turns after each step, so a huge generation does not keep the others waiting.
  */
 export class SweepJobs {
   private readonly names = new Set<string>()
-  /** Both have the oldest job first. */
+  /** `ready` and `delayed` both have the oldest job first. */
   private readonly ready = new Map<string, Job>()
   private readonly delayed = new Map<string, Job>()
   private running = 0
@@ -57,7 +57,6 @@ export class SweepJobs {
     this.start()
   }
 
-  /** Call this regularly. */
   tick(): void {
     if (this.delayed.size === 0) return
     const nowMs = this.parts.nowMs()

@@ -4,7 +4,7 @@ import type { Headers } from '../../replication/headers/headers'
 import type { KeyOperation } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 
-/** One change of a key runs `tidy` this often, so that a long trim takes few rounds. */
+/** How often one atomic operation calls `tidy`, so that a long trim takes few Paxos rounds. */
 const TIDIES_MAX = 4
 
 export interface TrimmedCellsParts {
@@ -13,19 +13,19 @@ export interface TrimmedCellsParts {
 }
 
 /**
- * Deletes the cells that a trim has left outside a collection's bounds. Later commands do that too,
- * but there may be none. Each step is a change of the key, because its deletes have new stamps.
+ * Deletes the cells that a trim has left outside a large collection's bounds. Later commands would
+ * do that too, but none may come. Each step changes the header, so that its deletes get new stamps.
  */
 export class TrimmedCells {
   constructor(private readonly parts: TrimmedCellsParts) {}
 
-  /** Whether a header has such cells. It sends no request. */
+  /** Whether the collection with this header may have such cells. Sends no request. */
   areLeft(key: Buffer, header: Buffer): boolean {
     const { keyService, headers } = this.parts
     const form = keyService.forms(header[HeaderField.type]!)
     if (form?.tidy === undefined) return false
     try {
-      // The session is dropped, so its guesses need not be right.
+      // This session is never committed, so its guesses about unread elements may be wrong.
       const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header, key))
       return form.tidy(collection) || collection.isChanged
     } catch {
@@ -35,7 +35,7 @@ export class TrimmedCells {
     }
   }
 
-  /** Deletes some of them. @returns whether more are left. @throws CassioError. */
+  /** Deletes some trimmed cells. @returns whether more are left. @throws CassioError. */
   remove(key: Buffer): Promise<boolean> {
     const { keyService } = this.parts
     const operation: KeyOperation<boolean> = (found) => {

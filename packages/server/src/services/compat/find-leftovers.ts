@@ -13,14 +13,14 @@ import {
 import { type CellStore, Visit } from '@cassiopeia/storage'
 import type { ReservedKeys } from '../../replication/replica/compat/reserved-keys'
 
-/** A search ends at this many keys, which bounds its memory. The next one finds further keys. */
+/** A search stops at this many keys, which bounds its memory. A later search finds the rest. */
 export const LEFTOVERS_MAX = 1_000
 
 const NO_REST = Buffer.alloc(0)
-/** All elements of the collections in keyspace 0 begin with these bytes, and then a token. */
+/** In keyspace 0, the keys of all collection elements begin with these bytes, then a token. */
 const ELEMENTS = colocatedKey(0, NO_REST).subarray(0, -4)
 
-/** A key with a reserved prefix, and the partition to which a release has hashed it. */
+/** A key that an old release stored under a now reserved prefix, and its hashed partition. */
 export interface Leftover {
   readonly key: Buffer
   readonly partition: number
@@ -33,8 +33,8 @@ export interface LeftoverSource {
 }
 
 /**
- * Finds the leftovers that have a value in this node's store. The elements of a partition lie next
- * to each other, and are skipped by a seek. Damage is skipped too: a rebuild brings its keys back.
+ * Finds the leftovers that have a value in this node's store. A partition's collection elements are
+ * adjacent, so one seek skips them. Damaged blocks are skipped too: a rebuild restores their keys.
  */
 export async function findLeftovers(
   { store, reserved, partitionBits }: LeftoverSource,

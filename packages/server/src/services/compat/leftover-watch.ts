@@ -25,11 +25,12 @@ export interface LeftoverWatchParts extends RenameParts {
 }
 
 /**
- * Looks after the leftovers (`replica/compat/reserved-keys.ts`) in this node's store, which no request can
- * read. It reports them as a problem, refuses a feature level that would rule out the release that
- * reads them, and renames them if the operator has asked for that.
+ * Handles the leftovers in this node's store: keys that an old release stored under a prefix that
+ * is now reserved, so that no request can read them (`replica/compat/reserved-keys.ts`). It reports
+ * them as a problem, refuses a feature level that would rule out going back to that release, and
+ * renames them if the operator has asked for that.
  *
- * A node that has none searches once after its start, and again only when one arrives.
+ * A node without leftovers searches once after its start, and again only when a leftover arrives.
  */
 export class LeftoverWatch {
   private found: readonly Leftover[] = []
@@ -51,7 +52,7 @@ export class LeftoverWatch {
   /** Call this once a second. */
   tick(nowMs: number): void {
     const hasLeftovers = this.found.length > 0
-    // The check of a feature level may have found some before the first search was due.
+    // `requireNone` may have found leftovers before the first search was due.
     if (hasLeftovers) this.nextAtMs = Math.min(this.nextAtMs, nowMs + AGAIN_AFTER_MS)
     if (nowMs < this.nextAtMs || this.isWorking || (this.isCurrent && !hasLeftovers)) return
     if (this.parts.view() === undefined) return

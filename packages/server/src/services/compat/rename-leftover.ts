@@ -24,7 +24,7 @@ import type { Leftover } from './find-leftovers'
 
 const TIMEOUT_MS = 10_000
 const NO_VALUE = Buffer.alloc(0)
-/** A replica refuses a restored cell if its proof is higher. No proof forbids a tombstone. */
+/** Disables the check in `restore` against the replica's proof. A tombstone is always safe. */
 const ANY_PROOF_MS = STAMP_MS_MAX - 1
 
 export interface RenameParts {
@@ -34,7 +34,7 @@ export interface RenameParts {
   readonly keyService: Pick<KeyService, 'transact'>
 }
 
-/** The new name of a leftover. It has the same length, so it is never too long. */
+/** Returns a leftover's new name, which begins with FF 01. It is as long as the old name. */
 export function renamedKey(key: Buffer): Buffer {
   const renamed = Buffer.from(key)
   renamed[1] = 1
@@ -42,13 +42,14 @@ export function renamedKey(key: Buffer): Buffer {
 }
 
 /**
- * Moves the value of a leftover to its new name. No coordinator reaches the leftover's partition
- * by its key, so this uses the calls of moves and of repair:
+ * Moves the value of a leftover, an old key with a now reserved prefix, to its new name. A
+ * coordinator would route that key to another partition, so this uses the calls of moves and
+ * repair:
  *
- * 1. It reads the leftover from all holders, and takes the newest cell.
- * 2. It stores the value under the new name, unless that has one.
- * 3. It gives each holder a tombstone with the stamp of that cell. A new stamp would also delete
- *    the key that these bytes now name in a keyspace, because look-ups know only keys.
+ * 1. It reads the leftover from all replicas, and takes the newest cell.
+ * 2. It stores the value under the new name, unless that name has a value.
+ * 3. It gives each replica a tombstone with the stamp of that cell. A new stamp would also delete
+ *    the key that these bytes now name in a keyspace, because look-ups ignore the partition.
  *
  * Each step can be repeated. This node deletes its copy last, so it tries again after a failure.
  *
@@ -79,7 +80,7 @@ export async function renameLeftover(
   }
 }
 
-/** A holder's cell of the leftover, if any. Unlike a look-up, a page keeps to its partition. */
+/** Reads one replica's cell of the leftover, by a scan: a look-up would ignore the partition. */
 async function readFrom(
   { store, calls }: RenameParts,
   view: ClusterView,

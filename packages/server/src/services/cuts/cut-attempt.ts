@@ -16,15 +16,15 @@ import { HOLD_LIMIT_MS, LONGER_MS_MAX } from './cut-replica'
 import { gather } from './gather'
 
 /**
- * Once a quorum has answered a step, the other nodes get this long. They are not needed, but the
- * reader can turn to them if a node dies. During `hold` all writes wait for them.
+ * How long each step waits for the other nodes once a quorum has answered. They are not needed, but
+ * the backup can read from them if a node dies. During `hold`, this wait delays all writes.
  */
 const PREPARE_GRACE_MS = 1_000
 const HOLD_GRACE_MS = 20
 const RELEASE_GRACE_MS = 200
-/** The release must reach the first node before that ends its hold itself. */
+/** The release must reach the first held node before that node's own time limit ends its hold. */
 const HOLD_PATIENCE_MS = HOLD_LIMIT_MS - 15
-/** A round trip may take this much longer than its average. */
+/** A round trip may take this many times its average. */
 const ROUND_TRIP_MARGIN = 1.25
 
 export interface CutAttemptParts {
@@ -42,40 +42,42 @@ export interface HeldNode extends HeldEpochs, Pick<Held, 'tombstones'> {
 
 /** The part of a cut that concerns one keyspace. */
 export interface HeldBlock {
-  /** By position in the block, with seats for nodes. */
+  /** For each partition of the keyspace: the nodes to read from, by seat. */
   readonly groups: readonly (readonly ReadGroup[])[]
-  /** The oldest proof of its partitions, known before the stores were held. */
+  /** The stamp up to which repair had proven all its partitions, before the stores were held. */
   readonly provenMs: number
 }
 
-/** Its own `groups` and `provenMs` are those of keyspace 0. */
+/** The inherited `groups` and `provenMs` describe keyspace 0. */
 export interface ValidCut extends HeldBlock {
   readonly takenAtMs: number
   /** By seat. */
   readonly nodes: ReadonlyMap<number, HeldNode>
   /** The other keyspaces, also dropped ones. */
   readonly keyspaces: readonly (HeldBlock & { readonly keyspace: Keyspace })[]
-  /** See `CutAnswer`. */
+  /** The keyspaces that were left out for lack of a quorum, without dropped ones. */
   readonly lacking: readonly Keyspace[]
-  /** See `CutAnswer`. Only with datacenters can most voters be away while all homes answer. */
+  /** Whether most voters did not answer. Only a cluster with datacenters can cut without them. */
   readonly lacksVoters: boolean
 }
 
 /**
- * One attempt to pin the stores of all nodes at the same moment:
+ * One attempt at a cut: a snapshot ("pin") of the stores of all nodes at the same moment.
  *
- * 1. **Prepare.** The nodes catch up with the map, and report their proofs. Without a quorum of
- *    each row the attempt ends here, and no write has waited.
- * 2. **Hold.** Each node in a home stops its commits, pins its store, and answers.
+ * 1. **Prepare.** The nodes catch up with the map, and report how far repair has proven their
+ *    partitions. If a partition lacks a quorum, the attempt ends here, and no write has waited.
+ * 2. **Hold.** Each node in a home datacenter pauses its commits, pins its store, and answers.
  * 3. **Release.** A node counts if its answer came before this step began, and it was still held
- *    when the release arrived. So all that count were held when the step began, by no clock.
- * 4. **Judge**, by `cut-quorum.ts`. The keyspaces must have been the same all the time, so that no
- *    row or proof of one is taken for that of another with its number.
+ *    when the release arrived. So all nodes that count were held as the step began, whatever their
+ *    clocks say.
+ * 4. **Judge**, by `cut-quorum.ts`. The keyspaces must not have changed during the attempt.
+ *    Otherwise data about one keyspace could be mistaken for that of a new one with the same
+ *    number.
  *
  * A keyspace that the caller does not need is left out if it lacks a quorum in step 1. No other
  * keyspace depends on it: a transaction across keyspaces has its record in keyspace 0.
  *
- * A node does this and not the client, whose distance and pauses would make the holds longer.
+ * A node leads the attempt, because a client's distance and pauses would make the holds longer.
  */
 export class CutAttempt {
   /** Why nodes do not count, by seat. */
@@ -83,7 +85,7 @@ export class CutAttempt {
   /** The ids of the keyspaces that are left out. */
   private lacking: ReadonlySet<number> = new Set()
 
-  /** @param needsOnly See `CutParams`. */
+  /** @param needsOnly If given, other keyspaces than these and keyspace 0 may be left out. */
   constructor(
     private readonly parts: CutAttemptParts,
     private readonly id: string,
@@ -95,8 +97,8 @@ export class CutAttempt {
   }
 
   /**
-   * @param to The repository whose hold on tombstones the nodes report.
-   * @throws CassioError CASSIO_UNAVAILABLE. The caller ends the pins then.
+   * @param to The backup repository, whose tombstone hold the nodes report.
+   * @throws CassioError CASSIO_UNAVAILABLE. The caller must then end the pins.
    */
   async run(to: string | undefined): Promise<ValidCut> {
     const { id } = this
@@ -146,7 +148,7 @@ export class CutAttempt {
     return ids.flatMap((id) => view.rowsOfBlock(keyspaceNumber(id)))
   }
 
-  /** Leaves out the keyspaces that are not needed, and have no quorum among these nodes. */
+  /** Leaves out the keyspaces that are not needed and have no quorum among the nodes that count. */
   private settleFor(counts: (seat: number) => boolean): void {
     const { view, needsOnly } = this
     if (needsOnly === undefined) return
@@ -192,7 +194,7 @@ export class CutAttempt {
     return new Map(await this.step(seats, release, RELEASE_GRACE_MS, QUICK_STEP_MS))
   }
 
-  /** @returns the groups of a keyspace's partitions. Those with the same rows share them. */
+  /** Returns the read groups of each partition. Partitions with the same rows share the result. */
   private judge(
     keyspaceId: number,
     views: readonly [now: ClusterView, before: ClusterView],
@@ -249,13 +251,13 @@ export class CutAttempt {
   }
 
   private failure(why: string, advice: string): CassioError {
-    // The client decides when to try again. The SDK would ask the next node immediately.
+    // `isFinal` leaves retries to the caller. The SDK would ask the next node immediately.
     const details = { causes: [...this.causes.values()], advice, isFinal: true }
     return new CassioError('CASSIO_UNAVAILABLE', `no cut was made: ${why}`, details)
   }
 }
 
-/** Returns by how much a hold of these nodes must be longer than one within a datacenter. */
+/** Returns the extra time that a hold needs if some of these nodes are in other datacenters. */
 function roundTripMs(view: ClusterView, seats: readonly number[]): number {
   const remote = seats.filter((seat) => view.isRemote(seat))
   const ms = Math.max(0, ...remote.map((seat) => view.peers[seat]?.latencyMs ?? 0))

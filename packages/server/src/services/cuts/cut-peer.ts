@@ -7,13 +7,13 @@ import {
 } from '@cassiopeia/protocol'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 
-/** A node's part in a cut. */
+/** A node's part in a cut, the cluster-wide snapshot of a backup. See `cut-attempt.ts`. */
 export interface CutPeer {
-  /** Catches up with the map, and makes memory for a hold. Writes go on. */
+  /** Catches up with the map, and frees memory for a hold. Writes continue. */
   prepare(call: { readonly epoch: number } & Purpose): Promise<Prepared>
-  /** Holds the store's commits, and pins it. `longerMs` is added to the hold's time limit. */
+  /** Pauses the store's commits, and pins a snapshot. `longerMs` extends the hold's time limit. */
   hold(call: { readonly id: string; readonly longerMs?: number } & Purpose): Promise<Held>
-  /** @returns null if the hold has ended before, or has not begun yet. Its pin ends then. */
+  /** Resumes commits. Returns null, and ends the pin, if the hold had expired or not yet begun. */
   release(call: { readonly id: string }): Promise<Released | null>
   page(call: CutPageParams): Promise<PackedPage>
   keep(call: CutKeepParams): Promise<null>
@@ -25,18 +25,18 @@ interface Purpose {
 }
 
 export interface Prepared {
-  /** The node's proven limit of each partition of keyspace 0, in `PROOF_BYTES`. */
+  /** For each partition of keyspace 0, in `PROOF_BYTES`: the time up to which it is proven. */
   readonly proofs: Buffer
-  /** The epoch of the node's map. Nodes without keyspaces in their code do not send it. */
+  /** The epoch of the node's map. Releases from before keyspaces do not send it. */
   readonly epoch?: number
-  /** The lowest proven limit of the partitions that the node holds, for each other keyspace. */
+  /** For each other keyspace: the lowest proven time among the partitions that the node holds. */
   readonly keyspaces?: readonly (readonly [id: number, provenMs: number])[]
 }
 
 export interface Held {
   /** The epoch of the node's map when the hold was asked for. */
   readonly epoch: number
-  /** The repository's hold on tombstones in the node's map, after the pin was made. */
+  /** The map's entry that keeps tombstones for this repository, read after the pin was made. */
   readonly tombstones: Pick<TombstoneHold, 'epoch' | 'sinceMs'> | null
 }
 

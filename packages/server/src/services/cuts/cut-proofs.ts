@@ -4,13 +4,14 @@ import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import { PROOF_BYTES, type Prepared } from './cut-peer'
 
 /**
- * Finds the oldest proof of each keyspace. Pure.
+ * Finds the oldest proof of each keyspace. A partition's proof is a stamp up to which repair has
+ * shown that all replicas have its newest cells, and can get nothing older. Pure.
  *
- * A proof that one replica knows holds for all, in every datacenter. So a write that only a
- * datacenter outside the home has acknowledged is above the proof until the home has it.
+ * A proof that one replica knows holds for all replicas, in every datacenter. So a write that only
+ * a datacenter outside the home has acknowledged stays above the proof until the home has it.
  *
- * Nodes report keyspace 0 by partition. That would be megabytes with many keyspaces, so they
- * report the others by one number each, which holds for all partitions that they have.
+ * Nodes report a proof for each partition of keyspace 0. That would take megabytes with many
+ * keyspaces, so for each other keyspace a node reports only the lowest proof of its partitions.
  */
 
 export function ownProofs(
@@ -24,7 +25,7 @@ export function ownProofs(
   })
 }
 
-/** @param prepared By seat. */
+/** Returns the oldest proof of keyspace 0. @param prepared The nodes' reports, by seat. */
 export function oldestProof(prepared: ReadonlyMap<number, Prepared>, partitions: number): number {
   let oldestMs = Number.POSITIVE_INFINITY
   for (let at = 0; at < partitions * PROOF_BYTES; at += PROOF_BYTES) {
@@ -37,7 +38,7 @@ export function oldestProof(prepared: ReadonlyMap<number, Prepared>, partitions:
   return oldestMs
 }
 
-/** A report counts for a partition only if the node had the same row as `view`. */
+/** The same for another keyspace. A report counts only if its node had the row of `view`. */
 export function oldestProofIn(
   id: number,
   view: ClusterView,

@@ -2,21 +2,23 @@ import { ConsistencyLevel, type ReadGroup } from '@cassiopeia/protocol'
 import { quorumOf, type Row } from '../../cluster/topology/cluster-view'
 
 /**
- * The rule by which a cut is valid. Pure.
+ * Decides whether a cut, the cluster-wide snapshot of a backup, is valid. Pure.
  *
  * All nodes that count were held at one moment *t*, so their pins show their stores at *t*. A cut
- * must have every write that was acknowledged at QUORUM before *t*. It does if, for some version of
- * the partition's row, the replicas that had this version at *t* overlap every majority of its
- * holders, and in the stage `joining` also every majority of the next holders:
+ * must have every write that was acknowledged at QUORUM before *t*. A partition's row in the
+ * cluster map lists its replicas (holders), and gets a new version with each stage of a move. The
+ * cut has all such writes if, for some version of the row, the held replicas that had this version
+ * at *t* overlap every majority of its holders, and in the stage `joining` also every majority of
+ * the next holders:
  *
- * - Writes of this version and of earlier ones are on a majority of the holders, since a comparison
+ * - Writes under this version and earlier versions are on a majority of the holders, because repair
  *   copies them there before a move ends.
- * - No write of a later version was acknowledged before *t*. The next version has a group of
- *   replicas in common with this one, and one of each of its majorities still had this version. The
- *   versions after that come only when such a majority has taken part in a comparison.
+ * - No write under a later version was acknowledged before *t*. The next version shares a group of
+ *   replicas with this version, and each majority of that group has a replica that still had this
+ *   version. Later versions come only after such a majority has taken part in a repair comparison.
  *
- * Maps are not held. So a node counts for a row only if it had that version before its hold and
- * still had it at its release.
+ * A hold does not stop the map from changing. So a node counts for a row only if it had that
+ * version before its hold and still had it at its release.
  */
 
 /** The epochs of a node's map before its hold, and at its release. */
@@ -31,7 +33,7 @@ export interface KnownRow {
   readonly epoch: number
 }
 
-/** The groups of a row, with the seats of the replicas that count; undefined if too few do. */
+/** Returns the replicas to read a row from, if those that count overlap all its majorities. */
 export function readGroupsOf(row: Row, counts: (seat: number) => boolean): ReadGroup[] | undefined {
   const groups = quorumOf(row, ConsistencyLevel.QUORUM).joint.groups.map((group) => {
     const seats = row.targets.filter((_, bit) => (group.replicas & (1 << bit)) !== 0)
@@ -51,7 +53,7 @@ export function countingSeats(rows: readonly Row[]): Set<number> {
 }
 
 /**
- * The groups of a partition, by the first of its rows for which enough replicas count.
+ * Returns a partition's read groups, by the first of its rows for which enough nodes count.
  * @param held By seat.
  */
 export function heldGroupsOf(

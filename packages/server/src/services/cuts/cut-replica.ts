@@ -23,13 +23,13 @@ import {
 import { ownProofs } from './cut-proofs'
 import { readPinnedPage, SKIPPED_CELLS_MAX } from './pinned-page'
 
-/** A hold may last 100 ms. The node ends it earlier, because timers can be late. */
+/** A hold may pause commits for 100 ms. This limit is lower, because timers can be late. */
 export const HOLD_LIMIT_MS = 80
-/** A hold across datacenters is longer by a round trip, up to this. */
+/** A hold across datacenters is extended by a round trip, up to this limit. */
 export const LONGER_MS_MAX = 1_000
-/** The most cuts for which a node keeps pins. A killed runner leaves one for a minute. */
+/** The most pins that a node keeps. A backup that is killed leaves its pin for a minute. */
 const PINS_MAX = 8
-/** Exports leave this many pins to backups. They may wait for a reader for days, and can scan. */
+/** Pins reserved for backups. An export may hold its pin for days, and can scan instead. */
 const BACKUP_PINS = 2
 
 export interface CutReplicaParts {
@@ -46,7 +46,7 @@ interface PinnedCut {
   idle: Timer
 }
 
-/** This node's holds and pins, by the ids of their cuts. */
+/** This node's side of cuts: it pauses commits (holds) and keeps snapshots (pins), by cut id. */
 export class CutReplica implements CutPeer {
   private readonly cuts = new Map<string, PinnedCut>()
   private readonly pageBytes: number
@@ -157,7 +157,7 @@ function endHold(hold: StoreHold): void {
   hold.pin.end()
 }
 
-/** The code tells the reader that asking this node again is of no use. */
+/** CASSIO_REFUSED tells the reader that asking this node again is of no use. */
 function pinEnded(reason: string): CassioError {
   return new CassioError('CASSIO_REFUSED', `the pin has ended: ${reason}`)
 }

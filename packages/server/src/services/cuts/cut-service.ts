@@ -38,9 +38,9 @@ import { encodeBase, type IncrementPlan, planIncrement } from './increment-rule'
 const ID_BYTES = 16
 /** The time limit for a cut that another node leads. The client waits a little longer. */
 const LEAD_MS = 28_000
-/** How long a change of a hold waits for the voters to have a leader. */
+/** How long a change of a tombstone hold waits for the voters to elect a leader. */
 const ELECTION_MS = 6_000
-/** A hold is renewed only for a gain of this much, since each renewal changes the cluster map. */
+/** A tombstone hold is renewed only to gain this much time, as each renewal changes the map. */
 const RENEWAL_MS_MIN = 3_600_000
 
 export interface CutServiceParts extends CutReplicaParts {
@@ -52,11 +52,14 @@ export interface CutServiceParts extends CutReplicaParts {
 }
 
 /**
- * Serves the calls of `protocol/src/calls/cut-calls.ts`.
+ * Serves the calls of `protocol/src/calls/cut-calls.ts`. A cut is a snapshot of all nodes' stores
+ * at one moment, from which a backup or an export reads.
  *
- * - `cut-attempt` holds all nodes at one moment, and `cut-quorum` says whether enough of them were.
- * - `increment-rule` decides by `cut-proofs` whether the cut may leave out old cells.
- * - `cut-replica` keeps this node's pins, and `pinned-page` reads them.
+ * - `cut-attempt` pauses (holds) all nodes, and `cut-quorum` says whether enough of them took part.
+ * - `increment-rule` decides from `cut-proofs` whether the backup may be incremental.
+ * - `cut-replica` keeps this node's snapshots (pins), and `pinned-page` reads them.
+ *
+ * A tombstone hold is different: an entry in the map that keeps tombstones for the next backup.
  */
 export class CutService {
   private readonly own: CutReplica
@@ -115,8 +118,8 @@ export class CutService {
   }
 
   /**
-   * Returns the node that leads in place of this one, if any. A node outside the homes lets one in
-   * a home lead, so that its distance lengthens no hold. A node with a wrong clock cannot lead.
+   * Returns the node that should lead the cut instead of this node, if any. This node delegates if
+   * its clock is in doubt, or if it is outside the homes, where distance would lengthen holds.
    */
   private otherLeader() {
     const { view } = this
@@ -132,7 +135,7 @@ export class CutService {
   }
 
   /**
-   * The time of a point decides what `--at` restores and what `--keep` deletes.
+   * Returns the backup's time, which decides what `--at` restores and what `--keep` deletes.
    * @throws CassioError CASSIO_UNAVAILABLE unless the other nodes agree with this node's clock.
    */
   private readonly confirmedWallMs = (): number => {
@@ -216,9 +219,10 @@ export class CutService {
   }
 
   /**
-   * Lets go of the tombstones that the repository no longer needs. An increment may still fail, so
-   * the hold stays at its base, and lapses a day after that: a runner that cuts but never saves
-   * cannot keep tombstones for ever. A full cut needs no earlier point.
+   * Raises the tombstone hold, to release the tombstones that the repository no longer needs. An
+   * increment may still fail, so the hold stays at the previous backup and lapses a day after it.
+   * So a client that cuts but never saves cannot keep tombstones for ever. A full backup needs no
+   * earlier one, so the hold moves up to the new cut.
    */
   private async advanceHold(to: string, plan: IncrementPlan): Promise<void> {
     const { base, next, releasedMs: sinceMs } = plan
@@ -252,7 +256,7 @@ export class CutService {
     return CUT_PEERS.answer(this.peerAt(seat), 'cut-page', params)!
   }
 
-  /** A node that misses this call gets the next one, or ends its pin itself. */
+  /** Renews or ends a cut's pins. A node that misses this gets the next call, or times out. */
   private async keep({ id, isEnd }: CutKeepParams): Promise<null> {
     const { view } = this
     const calls = view.everyone.map((seat) => {

@@ -3,7 +3,7 @@ import type { Timer, Timers } from '@cassiopeia/env'
 export interface GatherRules {
   /** Whether the nodes that have answered are enough. */
   readonly isEnough: (seats: ReadonlyMap<number, unknown>) => boolean
-  /** How long to wait for the others once they are. */
+  /** How long to wait for the other nodes once `isEnough` holds. */
   readonly graceMs: number
   /** How long to wait at most after the first answer. */
   readonly patienceMs: number
@@ -12,9 +12,9 @@ export interface GatherRules {
 }
 
 /**
- * Asks several nodes, and does not wait long for a slow one.
- * @param ask Must settle by itself.
- * @returns the answers that came in time, by seat. Later ones are dropped.
+ * Asks several nodes, and does not wait long for a slow node.
+ * @param ask Must have its own timeout.
+ * @returns the answers that came in time, by seat. Later answers are dropped.
  */
 export function gather<Answer>(
   timers: Timers,

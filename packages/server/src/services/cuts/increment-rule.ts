@@ -3,30 +3,32 @@ import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Held } from './cut-peer'
 
 /**
- * The rule by which a cut may be an increment. Pure.
+ * Decides whether a backup may be an increment, which has only the changes since the last. Pure.
  *
- * An increment has the cells above the oldest proof *P* that was known at the previous cut. That
- * cut had the newest cell up to *P* of each key, or a later one, and no other cell this old can
- * still arrive. The time of the previous cut would not do: writes with earlier stamps were in
- * flight, and clocks differ.
+ * A proof is a stamp up to which repair has shown that all replicas of a partition agree. Let *P*
+ * be the oldest proof that was known at the previous cut. An increment has the cells above *P*.
+ * That suffices: the previous cut had each key's newest cell up to *P*, or a later cell, and no
+ * other cell this old can still arrive. The time of the previous cut would not do, because writes
+ * with earlier stamps were in flight, and clocks differ.
  *
- * The increment must also find each tombstone above *P*. So all nodes that count must still have
- * the hold that they had at the previous cut, with a limit that is not above *P*. A limit only
- * rises, and a hold that has ended never comes back with the same epoch.
+ * The increment must also find each tombstone above *P*. A hold in the cluster map keeps all
+ * tombstones above its limit. So all nodes that count must still have the hold that they had at the
+ * previous cut, with a limit that is not above *P*. A limit only rises, and a hold that has ended
+ * never comes back with the same epoch.
  *
- * All disks may have been put back from copies. The cluster then has the same id and holds, but the
- * previous point is not part of its past. So the map must show traces of that point.
+ * All disks may have been restored from copies. The cluster then has the same id and holds, but the
+ * previous backup is not part of its past. So the map must show traces of that backup.
  *
- * Keyspace 0 decides whether the cut is an increment. Each other keyspace has a *P* of its own. If
- * it has none, or one below the limit, the increment has all its cells, and readers ignore its
- * cells in earlier points. That covers keyspaces that are new, or were dropped for a while.
+ * Keyspace 0 decides whether the cut is an increment. Each other keyspace has its own *P*. If a
+ * keyspace has no *P*, or one below the limit, the increment has all its cells, and readers ignore
+ * its cells in earlier backups. That covers keyspaces that are new, or were dropped for a while.
  */
 
 /** The base of the next increment. Clients save it as opaque bytes. */
 export interface IncrementBase {
   readonly clusterId: string
   readonly takenAtMs: number
-  /** *P*. */
+  /** *P* of keyspace 0: the next increment has the cells above this time. */
   readonly sinceMs: number
   /** The epoch in which the repository's hold began; 0 if there was none. */
   readonly holdEpoch: number
@@ -45,9 +47,9 @@ export interface IncrementFacts {
   readonly keyspaces: Proofs
   /** The repository's hold on each node that counts. */
   readonly holds: readonly Held['tombstones'][]
-  /** Why a hold of the repository has last ended. */
+  /** Why the repository's last hold ended. */
   readonly lastEnd: HoldEnd | undefined
-  /** The reports of the repository's runners. */
+  /** What the programs that run this repository's backups have reported. */
   readonly reported: RepositoryRecord | undefined
 }
 
@@ -56,9 +58,9 @@ export interface IncrementPlan {
   readonly base: IncrementBase | undefined
   readonly fullBecause: string | undefined
   readonly next: IncrementBase
-  /** By id: *P* of the other keyspaces of which the cut needs only the changes. */
+  /** *P* by keyspace id, for the other keyspaces of which the cut needs only the changes. */
   readonly aboveMs: ReadonlyMap<number, number>
-  /** The hold may rise to this limit, whether or not this cut is saved. */
+  /** The hold's limit may rise to this time, whether or not this cut is saved. */
   readonly releasedMs: number
 }
 
@@ -68,7 +70,7 @@ const ENDS: Readonly<Record<HoldEnd, string>> = {
   disk: 'a disk was nearly full, so the cluster has not kept its deletes',
 }
 
-/** An increment above stamp 0 would have every cell, and only make its chain longer. */
+/** If *P* is 0, an increment would have every cell, and only make its chain longer. */
 const UNPROVEN =
   'the replicas had not all been compared at the previous backup; ' +
   'if this repeats, start all nodes and run cassio repair'
@@ -92,7 +94,7 @@ export function planIncrement(since: Buffer | undefined, facts: IncrementFacts):
   const aboveMs = new Map(
     keyspaces.map(([id]) => [id, earlier.get(id) ?? 0] as const).filter(([, ms]) => isKept(ms)),
   )
-  // A proof below the limit stops the limit until it has caught up.
+  // A keyspace whose proof is below the limit keeps the limit from rising until it catches up.
   const needed = [...aboveMs.values(), ...keyspaces.map(([, ms]) => ms).filter((ms) => ms > 0)]
   const releasedMs = Math.min(base?.sinceMs ?? sinceMs, ...needed)
   const others = keyspaces.length > 0 && { keyspaces }
@@ -111,7 +113,7 @@ function whyFull(
   if (base.holdEpoch !== holdEpoch) return ENDS[lastEnd ?? 'lapse']
   if (base.sinceMs < limitMs) return 'the cluster keeps its deletes only since a later backup'
   if (base.sinceMs === 0) return UNPROVEN
-  // A chain's first cut raises the limit, and a runner reports each point that it has saved.
+  // A backup leaves traces: a chain's first cut raises the limit, and each save is reported.
   const isUnreported = reported !== undefined && (reported.takenAtMs ?? 0) < base.takenAtMs
   if (limitMs === 0 || isUnreported) return 'the cluster has no record of the previous backup'
   return undefined

@@ -19,12 +19,12 @@ import { type ScanRange, type StorePin, Visit } from '@cassiopeia/storage'
 import { isLeftover } from '../../replication/replica/compat/reserved-keys'
 import { encodeEnds } from '../../replication/replica/page-reader'
 
-/** A page ends after it has left out this many cells, so that an increment's pages come in time. */
+/** A page ends after skipping this many cells, so that an increment's pages do not time out. */
 export const SKIPPED_CELLS_MAX = 200_000
-/** Tells the packer to take the memory of a whole page as soon as the page is not tiny. */
+/** A high cell count, which makes `CellPacker` allocate a whole page unless the page is tiny. */
 const MANY_CELLS = 1_000_000
 
-/** Reads one page of a pin, with tombstones, expired values and locks. */
+/** Reads one page of a cut's snapshot, including tombstones, expired values and locks. */
 export async function readPinnedPage(
   pin: StorePin,
   call: CutPageParams,

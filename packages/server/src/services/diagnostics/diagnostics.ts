@@ -20,7 +20,7 @@ export class Diagnostics {
     this.profiles = new Profiles(ports)
   }
 
-  /** The table of needs has been checked before. */
+  /** The caller has already checked the login's permissions. */
   async answer(method: 'log-level' | 'profile', params: unknown, login: Login): Promise<unknown> {
     const given = (params ?? {}) as Readonly<Record<string, unknown>>
     const { level, durationMs, id, offset } = given

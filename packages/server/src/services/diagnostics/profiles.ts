@@ -3,14 +3,14 @@ import { CassioError, type ProfileBegun, type ProfilePage } from '@cassiopeia/pr
 import { parseDurationMs } from './duration'
 
 const DURATION_MS_MAX = 300_000
-/** A long profile samples less often than each millisecond, so that it has about this many. */
+/** A long profile samples less often than every millisecond, to stay near this many samples. */
 const SAMPLES_MAX = 30_000
 /** A larger profile is dropped. The node keeps one in memory while it is read. */
 const PROFILE_BYTES_MAX = 32 * 2 ** 20
 const PAGE_BYTES = 256 * 1024
 /**
- * A profile ends when its caller has been silent for this many checks. They are counted, not timed:
- * a node that stalls reads no calls, and that is when a profile is needed.
+ * A profile ends when its caller has been silent for this many checks. Checks are counted instead
+ * of time, because a stalled node reads no calls, and that is just when a profile is needed.
  */
 const SILENT_CHECKS_MAX = 10
 const CHECK_EVERY_MS = 1_000
@@ -26,7 +26,7 @@ interface Profile {
   result: Promise<Buffer> | undefined
 }
 
-/** Takes one profile of the processor at a time, and keeps it until its caller has read it. */
+/** Takes one CPU profile at a time, and keeps it until its caller has read it. */
 export class Profiles {
   private current: Profile | undefined
 

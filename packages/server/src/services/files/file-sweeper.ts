@@ -15,9 +15,9 @@ export interface FileSweeperOwner {
 }
 
 /**
- * Removes chunks that abandoned uploads have left behind. Every hour one live node does this, and
- * the nodes take turns, because a read-only node skips the sweep. If two nodes do it in the same
- * hour, the second one finds nothing.
+ * Removes chunks that abandoned uploads have left behind. Every hour one live node does this. The
+ * nodes take turns, so that a read-only node, which skips its sweep, cannot stop all sweeps. If two
+ * nodes sweep in the same hour, the second finds nothing.
  */
 export class FileSweeper {
   private nextSweepAtMs: number
@@ -30,7 +30,6 @@ export class FileSweeper {
     this.nextSweepAtMs = nowMs + FIRST_AFTER_MS
   }
 
-  /** Call this regularly. */
   tick(nowMs: number): void {
     if (nowMs < this.nextSweepAtMs || this.isSweeping) return
     const view = this.owner.view()
@@ -54,8 +53,8 @@ export class FileSweeper {
 }
 
 /**
- * Whether this node looks after files in this hour. Only nodes in the home take turns: all that is
- * decided about files is read and written there, at QUORUM.
+ * Whether it is this node's turn to look after files in this hour. Only nodes in the home
+ * datacenters take turns, because all records of files are read and written there, at QUORUM.
  */
 export function hasTurn(view: ClusterView, wallMs: number): boolean {
   const live = view.everyone.filter(

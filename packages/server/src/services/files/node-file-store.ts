@@ -27,8 +27,8 @@ const LEVELS: Readonly<Record<ReadScope, ConsistencyCode>> = Object.freeze({
 const PAGE_CELLS = 1_000
 
 /**
- * Stores files in the cluster's keys, for a node. It acts on the node's own behalf: the routes
- * check the caller's permission for files.
+ * Stores files in the cluster's keys. It acts with the node's own permissions, because the HTTP
+ * routes have already checked the caller's permission for files.
  */
 export class ReplicaFileStore implements FileStore {
   constructor(protected readonly node: NodeContext) {}
@@ -101,7 +101,7 @@ export class ReplicaFileStore implements FileStore {
   }
 }
 
-/** Also finds the chunks that have left the replicas for a bucket. */
+/** A `ReplicaFileStore` that also finds the chunks that have moved to a bucket. */
 export class NodeFileStore extends ReplicaFileStore {
   override async read(key: Buffer, scope: ReadScope): Promise<Buffer | undefined> {
     const found = await super.read(key, scope)

@@ -1,13 +1,13 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import type { FoundValue } from './key-operation'
 
-/** An entry takes this much memory besides its key and value. */
+/** The memory overhead of an entry, besides its key and value. */
 const OVERHEAD_BYTES = 300
 
 /**
- * The latest values that were assembled from large collections, by key. To read a collection again
- * then costs one cell instead of all its elements, and watches, mirrors and views share the work.
- * An entry is never out of date: it is found only by the stamp that a read of the key has returned.
+ * Caches large collections that were assembled into one value, by key. Reading such a collection
+ * again then costs one cell instead of all its elements, and watches, mirrors and views share the
+ * work. An entry is never stale: it is found only by the stamp that a read of the key has returned.
  */
 export class AssembledValues {
   /** The least recently used entry comes first. */
@@ -26,7 +26,7 @@ export class AssembledValues {
     return { ...value, bytes: Buffer.from(value.bytes) }
   }
 
-  /** Keeps a copy, which shares its memory with no other buffer. */
+  /** Stores a copy outside Node's buffer pool, so that it keeps no other memory alive. */
   set(key: Buffer, value: FoundValue): void {
     const name = key.toString('latin1')
     this.values.delete(name)

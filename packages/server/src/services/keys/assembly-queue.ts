@@ -1,19 +1,19 @@
 import { Sleeper, type Timers } from '@cassiopeia/env'
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** A rest lasts this many times as long as the read before it. */
+/** After a read, a busy key rests this many times as long as the read took. */
 const RESTS = 3
-/** No rest is longer, so that watches and mirrors stay within seconds of the writers. */
+/** Limits a rest, so that watches and mirrors stay within seconds of the writers. */
 export const REST_MS_MAX = 1_000
 
-/** One read of all elements of a collection. */
+/** One read of all elements of a large collection, which assembles them into one value. */
 export interface Assembly<Result> {
-  /** Assemblies of one key with the same name share a run, if none of them has begun. */
+  /** Waiting assemblies of one key that have the same name share one run. */
   readonly name: string
   readonly deadlineMs: number
-  /** @param deadlineMs The latest of all that share the run. */
+  /** @param deadlineMs The latest deadline among the assemblies that share the run. */
   run(deadlineMs: number): Promise<Result>
-  /** Whether more changes and assemblies are likely to follow. After a failure they always are. */
+  /** Whether more changes and assemblies are likely to follow. A failure counts as busy. */
   isBusy(result: Result): boolean
 }
 
@@ -25,22 +25,23 @@ interface Turn<Result> {
 interface KeyTurns<Result> {
   /** The turns that have not begun, by their assemblies' names. */
   readonly waiting: Map<string, Turn<Result>>
-  /** These resolve when the running turn and the last one have ended. They never reject. */
+  /** `running` and `last` resolve when the current and the last turn end. Neither rejects. */
   running: Promise<unknown> | undefined
   last: Promise<unknown>
 }
 
 /**
- * Keeps the readers of a busy collection from starving its writers. Each change would make every
- * watch and mirror read all elements again, and a read's last attempt holds the key's queue.
+ * Keeps the readers of a busy large collection from starving its writers. Without this queue, each
+ * change would make every watch and mirror read all elements again (an assembly), and the last
+ * attempt of such a read blocks the key's writers.
  *
  * 1. A key has one assembly at a time.
- * 2. Readers that wait share the next one. It begins after all of them, so its value is current.
- * 3. A busy key rests after each. The rests of all keys add up, so together they leave the node
- *    most of its time. A reader rests for at most half of the time that it has left.
+ * 2. Waiting readers share the next assembly. It begins after they all arrived, so it is current.
+ * 3. A busy key rests after each assembly. The rests of all keys add up, so that assemblies leave
+ *    the node most of its time. A reader rests for at most half of its remaining time.
  */
 export class AssemblyQueue<Result> {
-  /** Both are by the key's bytes as latin1. The rest that ends first comes first. */
+  /** Both maps are keyed by the key's bytes as latin1. `restsUntilMs` is ordered by time. */
   private readonly keys = new KeyMap<KeyTurns<Result>>()
   private readonly restsUntilMs = new KeyMap<number>()
   private lastRestUntilMs = Number.NEGATIVE_INFINITY
@@ -53,7 +54,7 @@ export class AssemblyQueue<Result> {
     private readonly nowMs: () => number,
   ) {}
 
-  /** Returns a promise while an assembly of the key runs. It never rejects. */
+  /** Returns a promise that resolves when the key's running assembly ends, if there is one. */
   running(key: Buffer): Promise<unknown> | undefined {
     return this.keys.get(key.toString('latin1'))?.running
   }
@@ -74,7 +75,7 @@ export class AssemblyQueue<Result> {
     return result
   }
 
-  /** Ends all rests, now and from now on. */
+  /** Ends all rests and disables further ones. */
   close(): void {
     this.closed = true
     for (const sleeper of this.sleepers) sleeper.wake()

@@ -3,13 +3,13 @@ import { NEVER, type StoredValue } from '@cassiopeia/protocol'
 import type { Task } from '../../replication/paxos/operations/advance'
 
 /**
- * A sequence ends once its results have this size, so that their client reads them first. It is
- * small, because `ValueBudget` has reserved memory for only one value.
+ * A sequence ends once its results have this size, so that their client reads them first. The limit
+ * is small, because `ValueBudget` has reserved memory for only one value.
  */
 export const RESULT_BYTES_MAX: number = 32 * 1024
-/** It also ends once it has changed a large value this often, or read and listed this much. */
+/** A sequence also ends once the values it wrote and the elements it read reach this size. */
 const WORK_BYTES_MAX = 4 * 1024 * 1024
-/** It also ends after this time, because the node serves nothing else meanwhile. */
+/** A sequence also ends after this time, because the node serves nothing else meanwhile. */
 const WORK_MS = 10
 
 export interface SequenceLimits<Result> {
@@ -20,11 +20,11 @@ export interface SequenceLimits<Result> {
 }
 
 /**
- * Combines changes of one key into one atomic operation. Each finds what those before have left.
- * One that throws changes nothing, and its error is its result.
+ * Combines changes of one key into one atomic operation. Each change sees the result of the
+ * previous ones. A change that throws has no effect, and its error is its result.
  *
- * The operation may end after any change, so its result lists those of the first few, at least one.
- * The changes may only use `next` and `result` of their `Effect`.
+ * The operation may stop early, so it returns the results of only the first few changes, at least
+ * one. The changes may only use `next` and `result` of their `Effect`.
  */
 export function inSequence<Result>(
   changes: readonly Task['run'][],
@@ -52,7 +52,7 @@ export function inSequence<Result>(
       } catch (error) {
         results.push(error as Error)
       }
-      // A key with a fence records that it was deleted before it was created again.
+      // A key with a fence must record its deletion before it is created again.
       if (next === null && found.fence !== NEVER) break
       // The next change must not find a value that has expired already.
       if (next && next.expiryMs > 0 && next.expiryMs <= wallMs()) break

@@ -4,13 +4,13 @@ import { ClientBudget } from '../../base/transport/client-budget'
 import { InputBudget } from '../../base/transport/input-budget'
 
 /**
- * The budgets for what clients make a node keep, besides their unread answers. They are separate,
- * so that memory which is held for days cannot stop requests.
+ * The budgets for memory that clients make a node hold, other than unread answers. They are
+ * separate, so that memory held for days, such as subscriptions, cannot block requests.
  *
  * @see docs/reference/limits.md
  */
 export interface ClientBudgets {
-  /** Large requests of Redis and frames of the SDK, from their first bytes on. */
+  /** Large Redis requests and SDK frames, counted from their first bytes on. */
   readonly input: InputBudget
   /** The decoded parameters of the SDK's calls in flight. */
   readonly calls: ClientBudget

@@ -28,16 +28,16 @@ export interface KeyspacePorts {
 }
 
 /**
- * The keyspace in which a client of Redis or HTTP works. These clients never see a keyspace's 18
- * bytes, and all code below the two protocols sees only whole keys, which begin with them.
+ * The keyspace in which a Redis or HTTP client works. These clients never see a keyspace's 18-byte
+ * prefix. All code below the two protocols sees only *whole keys*, which begin with that prefix.
  *
- * It is known by its id. Once it is dropped it refuses all keys, even if a new keyspace has taken
- * its name or number, or it is restored under another name.
+ * The keyspace is identified by its id. Once it is dropped, this object refuses all keys, even if a
+ * new keyspace has taken its name or number, or it is restored under another name.
  */
 export class ClientKeyspace {
-  /** The bytes with which its whole keys begin. Empty for keyspace 0. */
+  /** The prefix of the keyspace's whole keys. Empty for keyspace 0. */
   readonly prefix: Buffer
-  /** That of the map in which the client has chosen it. */
+  /** The epoch of the cluster map in which the client chose the keyspace. */
   readonly epoch: number
   private checkedMap: ClusterMap | undefined
   private listed: Keyspace | undefined
@@ -77,7 +77,7 @@ export class ClientKeyspace {
     return this.listed
   }
 
-  /** Returns all keyspaces of the cluster that are not dropped, by their numbers. */
+  /** Returns all keyspaces of the cluster that are not dropped, ordered by number. */
   all(): readonly ClientKeyspace[] {
     const others = this.others().map(({ id, name }) => new ClientKeyspace(this.ports, id, name))
     return [new ClientKeyspace(this.ports), ...others.sort((a, b) => a.number - b.number)]
@@ -105,7 +105,7 @@ export class ClientKeyspace {
     return new ClientKeyspace(this.ports, keyspaceByName(this.ports.map() ?? {}, name)?.id, name)
   }
 
-  /** Returns a stand-in for a keyspace that a client has asked for in vain. It refuses all keys. */
+  /** Returns a stand-in for a keyspace that a client has failed to select. It refuses all keys. */
   missing(name: string): ClientKeyspace {
     return new ClientKeyspace(this.ports, MISSING_ID, name)
   }
@@ -125,8 +125,8 @@ export class ClientKeyspace {
   }
 
   /**
-   * Returns the whole form of a client's key. The empty key stays empty, so that it is refused as
-   * in keyspace 0.
+   * Puts the keyspace's prefix before a client's key. The empty key stays empty, so that it is
+   * refused as in keyspace 0.
    * @throws as `wholePrefix`, also for a colocated key; CassioError CASSIO_KEY_TOO_LARGE.
    */
   wholeKey(key: Buffer): Buffer {
@@ -140,8 +140,8 @@ export class ClientKeyspace {
   }
 
   /**
-   * Returns the whole form of a prefix or a bound.
-   * @throws CassioError CASSIO_INVALID if a client in keyspace 0 has sent a keyspace's bytes.
+   * Puts the keyspace's prefix before a client's key prefix or range bound.
+   * @throws CassioError CASSIO_INVALID if a client in keyspace 0 has sent a keyspace's prefix.
    */
   wholePrefix(bytes: Buffer): Buffer {
     if (this.id !== 0) return Buffer.concat([this.prefix, bytes])

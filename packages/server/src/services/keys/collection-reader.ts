@@ -29,15 +29,13 @@ import type { RequestBudget } from './request-budget'
 export type ReadLevel = ConsistencyCode | 'SERIAL'
 
 /**
- * Collections that are being assembled take at most this share of the memory for answers, unless
- * one alone does. Values that are kept afterwards take as much again.
+ * The share of the memory for answers that assemblies in progress may take, unless a single one
+ * needs more. The cache of assembled values gets the same amount again.
  */
 export const ASSEMBLY_SHARE: number = 1 / 8
-/** While it is assembled, an element takes about this much memory besides twice its bytes. */
+/** During assembly, an element takes twice its size plus about this much memory. */
 const ELEMENT_BYTES = 200
-/**
- * An assembly that needs no more memory takes a few milliseconds at most, and waits for no turn.
- */
+/** An assembly up to this much memory takes a few milliseconds, and skips the `AssemblyQueue`. */
 const QUICK_BYTES_MAX = 256 * 1024
 
 export interface CollectionReaderParts {
@@ -49,27 +47,28 @@ export interface CollectionReaderParts {
   readonly bytesMax: number
   readonly budget: RequestBudget
   readonly assemblyQueue: AssemblyQueue<FoundValue | undefined>
-  /** Undefined if the shortcut is off. */
+  /** The cache of assembled values. Undefined if it is switched off. */
   readonly kept: AssembledValues | undefined
 }
 
-/** A read that follows one which has found a header. */
+/** The read of a collection's elements, after a first read has found its header. */
 interface SecondRead {
   readonly key: Buffer
   readonly header: FoundValue
   readonly level: ReadLevel
-  /** Whether only the header's version will do. */
+  /** Whether the result must be of the same version as `header`. */
   readonly isExact: boolean
 }
 
 /**
- * Reads keys for clients that want one value: the SDK, HTTP, watches and SQL. These never get a
- * header. They get the value that the collection would have in the small form, or, if that exceeds
- * the limit of a value, its type and size (`omittedValue`).
+ * Reads keys for callers that want one value: the SDK, HTTP, watches and SQL. A large collection is
+ * stored as a header plus a cell per element, but these callers never see the header. They get the
+ * elements assembled into one value or, if that would be too large, the type and size
+ * (`omittedValue`).
  *
  * A first read finds the header, which shows whether the collection can fit and how much memory it
- * needs. A second one reads header and elements together, so value and stamp are of one version.
- * That version may be a later one. Long reads take turns: see `AssemblyQueue`.
+ * needs. A second read gets header and elements together, so value and stamp are of one version,
+ * possibly a later one. Long reads take turns: see `AssemblyQueue`.
  */
 export class CollectionReader {
   constructor(private readonly parts: CollectionReaderParts) {}
@@ -99,7 +98,7 @@ export class CollectionReader {
   }
 
   /**
-   * Returns the cell with the value of exactly this version.
+   * Returns the assembled cell of exactly the version that `cell` has.
    * @param cell Has at least the fixed part of a header.
    * @returns undefined if the key has another version by now. No element is read then.
    * @throws CassioError like all reads.
@@ -116,8 +115,8 @@ export class CollectionReader {
   }
 
   /**
-   * Replaces a header that an atomic operation has found. Such an operation has changed nothing.
-   * If the key still has a value, it would give the same answer now, with that value.
+   * Runs an atomic operation, and replaces a header in its answer by the assembled value. Such an
+   * operation has changed nothing, and would give the same answer for any later value of the key.
    * @param run Carries out the operation. It is called again if the key was deleted meanwhile.
    */
   async answer(
@@ -143,7 +142,7 @@ export class CollectionReader {
     if (this.isTooLarge(bytes)) return omitted(found)
     const collection = found.open!()
     const form = this.parts.keys.forms(collection.type)!
-    // A header does not count a stream's groups, so they need a bound. Forms count bytes roughly.
+    // Bound the bytes, as a header omits a stream's groups. Double, as `page` counts roughly.
     const limits = { count: Number.POSITIVE_INFINITY, bytes: 2 * this.parts.bytesMax }
     const page = collection.scan(['whole'], () => form.page(collection, undefined, limits))
     const value = page.next === undefined ? page.value : undefined
@@ -158,7 +157,7 @@ export class CollectionReader {
     return bytes + items * itemsWidthFor(bytes) > this.parts.bytesMax
   }
 
-  /** Lets reads that wait for their turn go on, because the node stops. */
+  /** Lets queued reads continue without resting, because the node is stopping. */
   close(): void {
     this.parts.assemblyQueue.close()
   }
@@ -177,7 +176,7 @@ export class CollectionReader {
       name: isExact ? `${level} ${header.stamp.toString('hex')}` : String(level),
       deadlineMs,
       run: (untilMs) => this.readWithinBudget(read, untilMs),
-      // A watch asks again after each change. Others rest only if a change has overtaken them.
+      // A watch reads again after each change. Other readers rest only if the key has changed.
       isBusy: (value) => isExact || value?.stamp.equals(header.stamp) !== true,
     })
     return shared && { ...shared, bytes: Buffer.from(shared.bytes) }
@@ -194,7 +193,8 @@ export class CollectionReader {
     await budget.enter(memoryBytes, deadlineMs)
     try {
       const value = await this.readAgain(read, deadlineMs)
-      // One replica may have old elements, and a later version may be one inside a round.
+      // Do not cache a read at ONE, which may have stale elements, nor a later version than the
+      // header's, which may be an intermediate state within a Paxos round.
       const isOne = level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE
       if (!isOne && value?.stamp.equals(header.stamp)) kept?.set(key, value)
       return value
@@ -225,7 +225,7 @@ function memoryBytesOf(header: FoundValue): number {
   return 2 * bytes + count * ELEMENT_BYTES
 }
 
-/** Returns the value that stands for a header's collection. */
+/** Returns the placeholder for a collection that is too large: its type and size. */
 function omitted({ bytes, expiryMs, stamp }: FoundValue): FoundValue {
   return { kind: ValueKind.dataType, bytes: omittedValue(collectionSizeOf(bytes)), expiryMs, stamp }
 }

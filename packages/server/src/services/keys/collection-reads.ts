@@ -9,21 +9,22 @@ export interface ElementRead<Result> {
   readonly level: ConsistencyCode
   readonly deadlineMs: number
   /**
-   * Reads that end later count as outdated: the tombstone of an element that was deleted after the
-   * header was read may have been purged.
+   * A read that ends later counts as outdated: an element may have been deleted after the header
+   * was read, and its tombstone purged.
    */
   readonly freshUntilMs: number
-  /** Called until all its guesses were right. Its headers were read before. */
+  /** Called again until all its guesses about unread elements were right. */
   readonly run: (elements: ElementSession) => Result
 }
 
 /**
- * Runs a function that reads large collections. ONE reads one replica, so elements may be old or
- * missing. Higher levels read at QUORUM, since no more replicas are sure to have the cells.
+ * Runs a function that reads the elements of large collections, whose headers were read before. At
+ * ONE it reads one replica, so elements may be old or missing. Higher levels read at QUORUM,
+ * because only a quorum is sure to have the cells.
  *
- * A header that was read at LOCAL_QUORUM outside the home may be of any age, and cells may be on
- * their way. Unless it is proven (`proven-header.ts`), it counts as outdated as soon as an element
- * is needed that it does not list.
+ * A header that was read at LOCAL_QUORUM outside the home datacenters may be of any age, and its
+ * cells may still be on their way. Unless repair has proven the header (`proven-header.ts`), the
+ * read counts as outdated as soon as it needs an element that the header itself does not list.
  * @throws the errors of `run`; CassioError like all reads.
  */
 export async function readElements<Result>(
@@ -48,7 +49,7 @@ export async function readElements<Result>(
     if (elements.isOutdated || (elements.isUsed && nowMs > freshUntilMs)) return OUTDATED
     if (isRight && 'result' in outcome) return outcome.result
     if (isRight && 'error' in outcome) {
-      // One replica may lack elements that its header counts.
+      // A single replica may lack elements that its header counts, which looks like corruption.
       const isBehind = (outcome.error as CassioError).code === 'CASSIO_CORRUPT'
       if (isBehind && isOne) return OUTDATED
       throw outcome.error

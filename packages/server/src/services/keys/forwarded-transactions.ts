@@ -1,20 +1,21 @@
 import { NotForwarded } from '../../replication/paxos/forwarder'
 
 export interface AwayTransaction<Reply> {
-  /** See `TransactionOptions`. */
+  /** Transactions with the same `line`, such as one connection's, take effect in order. */
   readonly line: object | undefined
   readonly deadlineMs: number
   /** Returns undefined, or rejects with `NotForwarded`, if this node must run it. */
   readonly forward: (deadlineMs: number) => Promise<Reply> | undefined
-  /** After `isDeclined`, forwarding it again would only cost the same time again. */
+  /** @param isDeclined Another node has declined the transaction, so do not forward it again. */
   readonly runHere: (deadlineMs: number, isDeclined?: boolean) => Promise<Reply>
 }
 
 /**
- * Transactions whose rounds would cross datacenters. Each is forwarded whole if it can be.
+ * Runs transactions whose Paxos rounds would cross datacenters. Each is forwarded whole to the
+ * keys' home if possible.
  *
- * Their keys are read before they begin, so they could reach the home in any order. Those of one
- * line therefore wait for each other here.
+ * Their keys are read before they begin, so they could reach the home in any order. Transactions
+ * with the same `line` therefore wait for each other here.
  */
 export class ForwardedTransactions {
   /** Resolves when the last transaction of a line has ended. */

@@ -6,15 +6,15 @@ import type { NodeContext } from './node-context'
  * The guards that a client's request passes, whatever its protocol. The first guard that refuses
  * decides the error, and the request has had no effect.
  *
- * 1. Rate: `UserQuota.admitRequest`. It is first, so that a user's excess fills no queue.
+ * 1. Rate limit: `UserQuota.admitRequest`. It is first, so that a user's excess fills no queue.
  * 2. Overload and deadline: a request for keys waits at the `RequestGate`, unless that is open.
  * 3. Cluster map, keyspace, grant and read-only node: `checkRequest`. These may change while a
  *    request waits, so they are checked after the wait.
- * 4. Quota, the node's clock, and the keyspace once more: the coordinators check these below all
+ * 4. Quota, the node's clock, and the keyspace once more: the coordinators check these for all
  *    protocols, because they depend on the stored value or on the moment of the write.
  *
- * A node that stops refuses only the SDK, which goes on at another node. Other clients are served
- * until their connections can be closed without an error.
+ * A stopping node refuses only SDK clients, which continue at another node. Other clients are
+ * served until their connections can be closed without an error.
  */
 
 /** What a request does with keys. Requests with 'none' need no cluster map and no keyspace. */
@@ -28,8 +28,8 @@ export const READ_ONLY_ERROR: CassioError = new CassioError(
 )
 
 /**
- * A grant names a keyspace, so the keyspace is checked first. The grant comes before the read-only
- * node, so that the audit log has the refusal and the client does not try other nodes in vain.
+ * Step 3. The keyspace is checked before the grant, which names it. The grant is checked before
+ * read-only mode, so that the refusal is audited and the client does not try other nodes in vain.
  * @param checkGrant Looks the request up in its protocol's table in `access/needs`.
  * @throws CassioError CASSIO_UNAVAILABLE, CASSIO_NO_KEYSPACE; what `checkGrant` throws.
  */
@@ -47,7 +47,7 @@ export function checkRequest(
   if (use === 'write') checkWritable(node)
 }
 
-/** The end of `checkRequest`, for SQL, leases and scripts, which find out later that they write. */
+/** Also called by SQL, leases and scripts, which learn only later that they write. */
 export function checkWritable(node: NodeContext): void {
   if (node.settings.readOnly) throw READ_ONLY_ERROR
 }
@@ -55,7 +55,7 @@ export function checkWritable(node: NodeContext): void {
 /**
  * Whether `checkRequest` would neither refuse nor audit a plain read or write of the whole key in
  * `bytes[from..to)`. Fast paths ask this, and leave all other requests to `checkRequest`.
- * @param epoch That of the map in which the client has found its keyspace, if it has named one.
+ * @param epoch The epoch of the map in which the client found its keyspace, if it named one.
  */
 export function passesGuards(
   node: NodeContext,

@@ -24,11 +24,11 @@ import type { KeyService } from './key-service'
 
 /** Where a client continues. As text it is these fields after `CURSOR_VERSION`, in Base64url. */
 interface Cursor {
-  /** The collection's generation. The position means nothing in another one. */
+  /** The id of the collection's generation, which changes when the key is deleted or replaced. */
   readonly generation: Buffer
   /** The stamp that the key had at the first page. */
   readonly stamp: Buffer
-  /** See `CollectionForm.page`. */
+  /** Where the next page begins, within that generation only. See `CollectionForm.page`. */
   readonly position: Buffer
 }
 
@@ -55,7 +55,7 @@ export function answerItems(
   const pageOf = (found: FoundValue | undefined): ItemsAnswer => {
     if (found?.kind === HEADER_KIND)
       return largePage(found, keys.forms, cursor, limit, isReverse === true)
-    // A large collection does not become small again, so the one of the cursor is gone.
+    // A large collection never becomes small again, so the cursor's collection is gone.
     if (cursor !== undefined) return { isChanged: true }
     return found === undefined ? { isChanged: false } : smallPage(found)
   }

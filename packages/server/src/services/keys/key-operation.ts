@@ -5,17 +5,15 @@ import type { KeyState } from '../../replication/paxos/operations/advance'
 
 type FoundState = Pick<KeyState, 'value' | 'changed'>
 
-/** The value of a key as a read has found it. */
 export interface FoundValue extends StoredValue {
   /**
-   * Within a transaction, read it only if it is needed, and before the operation returns: see
+   * Within a transaction, read the stamp only if needed, and before the operation returns: see
    * `TransactionView`. It is empty if the same transaction has changed the key.
    */
   readonly stamp: Buffer
   /**
-   * Opens a large collection. Set if the value is a header, and an operation gets it: in
-   * `KeyService.update`, `transact`, `readInPlace` and `readKeys`. Each call begins from this
-   * value.
+   * Opens a large collection. Set if the value is such a collection's header, in
+   * `KeyService.update`, `transact` and `readInPlace`. Each call begins again from this value.
    */
   readonly open?: (() => FoundCollection) | undefined
 }
@@ -25,21 +23,18 @@ export interface FoundCollection extends Collection {
   toValue(expiryMs: number): StoredValue
 }
 
-/**
- * Decides from the present value what to write and what to answer. Without `next`, the key stays as
- * it is.
- */
+/** Decides from the current value what to write and answer. Without `next`, nothing changes. */
 export type KeyOperation<Reply> = (found: FoundValue | undefined) => {
   /** Null: the key is deleted. */
   readonly next?: StoredValue | null
   readonly reply: Reply
-  /** See `despiteQuota`. */
+  /** Whether the value may grow even above the keyspace's quota. See `despiteQuota`. */
   readonly ignoresQuota?: boolean
 }
 
 /**
- * Lets an operation make its value larger in a keyspace that is above its quota. That is for
- * operations that bring no new data, and without which a client could not remove or keep any.
+ * Lets an operation make its value larger in a keyspace that is above its quota. Use it for
+ * operations that add no new data, and that a client needs in order to remove or keep data.
  */
 export function despiteQuota<Reply>(operation: KeyOperation<Reply>): KeyOperation<Reply> {
   return (found) => ({ ...operation(found), ignoresQuota: true })
@@ -66,7 +61,7 @@ export function foundWith(
   return new FoundHeader(header, value.expiryMs, state, () => elements.open(key, header))
 }
 
-/** A copy by `{ ...found }` has no bytes, but `headerOf` finds its header. */
+/** A found header, encoded lazily. `{ ...found }` loses `bytes`, but `headerOf` still works. */
 class FoundHeader implements FoundValue {
   readonly kind = HEADER_KIND
 

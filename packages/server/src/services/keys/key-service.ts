@@ -64,10 +64,10 @@ import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
 
 export interface UpdateOptions {
-  /** The client's level for plain requests: see `HomeRequest`. */
+  /** The client's consistency level, which matters with datacenters: see `HomeRequest`. */
   readonly level?: ConsistencyCode | undefined
   readonly mayRace?: boolean
-  /** The command often changes nothing. */
+  /** Whether the operation often changes nothing, so that a read may save the Paxos round. */
   readonly mayBeIdle?: boolean
   readonly deadlineMs?: number
 }
@@ -75,14 +75,13 @@ export interface UpdateOptions {
 export interface TransactOptions<Reply> extends TransactionOptions<Reply> {
   /** See `UpdateOptions`. */
   readonly level?: ConsistencyCode | undefined
-  /** See `HomeRequest`. */
+  /** The keyspace in which a script without declared keys runs. */
   readonly keyspaceId?: number
   readonly deadlineMs?: number
-  /** `KeyspaceRules.epoch` at the client's node, if that is another one. */
+  /** `KeyspaceRules.epoch` at the client's node, if the transaction was forwarded from there. */
   readonly epoch?: number | undefined
 }
 
-/** The result of a write. */
 export interface WriteReceipt {
   readonly stamp: Buffer
   readonly acknowledged: number
@@ -105,7 +104,7 @@ export interface KeyServiceParts {
   >
   readonly headers: Headers
   readonly forms: CollectionForms
-  /** See `NextValuesParts`. */
+  /** Whether this node records a key's changes for a watch. */
   readonly isFollowed: (key: Buffer) => boolean
   readonly transport: Pick<
     TransportPorts,
@@ -116,19 +115,19 @@ export interface KeyServiceParts {
 }
 
 /**
- * The most bytes of changes in progress. It is a quarter of what a store accepts at a time
- * (`pendingBytesMax`), so that they seldom have to be sent again, even if all nodes write to it.
+ * Limits the bytes of changes in progress to a quarter of what a store accepts at a time
+ * (`pendingBytesMax`). So a store seldom refuses a change, even if all nodes write to it.
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The shares of what a small store accepts: for all changes, and for those that follow others in a
- * pipeline. A quarter is less than one large value, which would wait until all pipelines end.
+ * With little memory, the limits are these shares of what a store accepts: for all changes, and for
+ * pipelined ones. The rest is for a large value, which would otherwise wait for all pipelines.
  */
 const CHANGE_SHARE_MAX = 3 / 4
 const PIPELINED_SHARE_MAX = 1 / 4
 /**
- * The least that a request counts in `RequestBudget`. It keeps the number of requests in progress
- * within what the coordinator accepts (`operationsMax`).
+ * The least that a request is charged in `RequestBudget`. This keeps the number of requests in
+ * progress within what the coordinator accepts (`operationsMax`).
  */
 const SMALLEST_BYTES = 64
 
@@ -141,12 +140,17 @@ const { QUORUM, ONE, LOCAL_ONE, LOCAL_QUORUM } = ConsistencyLevel
 const NOTHING = Object.freeze({ bytes: Buffer.alloc(0), kind: ValueKind.bytes, expiryMs: 0 })
 /** `race` starts again at most this many times because a newer version was written meanwhile. */
 const CHANGES_MAX = 16
-/** After this many outdated reads of a large collection, the next one keeps changes waiting. */
+/** After this many outdated reads of a large collection, the next read blocks its writers. */
 const READ_ATTEMPTS_MAX = 2
 
 /**
  * Reads and changes the cluster's keys for all protocols, with promises. Requests first wait here
  * until there is memory for their values, so the coordinator does not refuse them as overloaded.
+ *
+ * - `guards.ts` has the checks that a request passes, and `ClientKeyspace` adds its key prefix.
+ * - `RequestBudget` and `ValueBudget` limit the memory of writes and of reads.
+ * - `KeyOperation` describes a change of one key, and `TransactionKeys` changes several.
+ * - `CollectionReader` reads a large collection, whose key holds only a header, as one value.
  */
 export class KeyService {
   /** Limits the changes in progress. */
@@ -228,10 +232,10 @@ export class KeyService {
   /**
    * Like `read`, for commands that need only a little of a large value, which is not copied.
    * @param use Gets the value as it is in memory. The bytes are valid only until `use` returns.
-   *   With a large collection it may be called several times, and the last call counts.
+   * With a large collection it may be called several times, and the last call counts.
    * @param bytesOf How many bytes of the value the result contains, if that may be many.
-   * @param recall Gets the header of a large collection first. If it has a result, no element is
-   * read.
+   * @param recall Gets a large collection's header first. If it returns a cached result, no element
+   * is read.
    */
   readInPlace<Result>(
     key: Buffer,
@@ -258,7 +262,7 @@ export class KeyService {
     )
   }
 
-  /** If a local read of large collections fails for lack of the home, its error says so. */
+  /** Explains the error if a LOCAL read of large collections needed the home and failed. */
   namingHome<Result>(
     keys: readonly Buffer[],
     level: ConsistencyCode,
@@ -277,7 +281,7 @@ export class KeyService {
     deadlineMs = this.deadlineMs(),
   ): Promise<Result> {
     let found = copyOf(borrowed)
-    // Outside the home the first attempt is local, and most often in vain.
+    // Outside the home datacenters the first attempt is local and usually fails, so add one.
     const isAway = level === LOCAL_QUORUM && this.isAway(own)
     const attemptsMax = READ_ATTEMPTS_MAX + Number(isAway)
     for (let attempts = 1; found?.kind === HEADER_KIND; attempts += 1) {
@@ -304,7 +308,7 @@ export class KeyService {
     return use(found)
   }
 
-  /** Reads a large collection while its changes wait. */
+  /** Reads a large collection as an atomic operation, so that its writers wait. */
   private readAtomically<Result>(
     key: Buffer,
     use: (found: FoundValue | undefined) => Result,
@@ -326,9 +330,10 @@ export class KeyService {
   }
 
   /**
-   * Runs a function on large collections whose headers `read` has just returned. It opens them by
-   * `foundWith`, and may be called several times.
-   * @returns `OUTDATED` if one of them has changed since. @throws the errors of `run`; CassioError.
+   * Runs a function on large collections whose headers `read` has just returned. The function opens
+   * them with `foundWith`, and may be called several times.
+   * @returns `OUTDATED` if a collection has changed since. @throws the errors of `run`;
+   * CassioError.
    */
   readElements<Result>(
     level: ConsistencyCode,
@@ -345,7 +350,7 @@ export class KeyService {
     })
   }
 
-  /** Whether collections may have a cell for each element. Earlier members would misplace them. */
+  /** Whether collections may have a cell per element. Older releases would misplace such cells. */
   get hasLargeCollections(): boolean {
     return featureLevelOf(this.owner.coordinator.shared.view?.map) >= FeatureLevel.largeCollections
   }
@@ -411,11 +416,11 @@ export class KeyService {
    * Replaces a key's value, or its absence, by the result of `operation`. No other write can come
    * in between.
    *
-   * While the cluster has nodes of an earlier release, commands with `mayRace` are not atomic.
-   * Their new version gets a stamp just above the old one, or above what replicas have agreed on.
-   * So it loses to any other write that has arrived since or is under way, and the change is
-   * repeated with the value of that write. If two such changes start from the same version, both
-   * may succeed although only one of them remains.
+   * While the cluster has nodes of an earlier release, commands with `mayRace` are not atomic. The
+   * new version gets a stamp just above the old version's, or above what replicas have agreed on.
+   * So it loses to any other write that has arrived since or is under way, and the change is then
+   * repeated on the value of that write. If two such changes start from the same version, both may
+   * report success although only one remains.
    *
    * @throws the errors of `operation`; CassioError.
    */
@@ -493,14 +498,14 @@ export class KeyService {
         : runHere({ key, command, token: NO_STAMP })
     const counted = () =>
       this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run), deadlineMs)
-    // `Home` has its own limits. Local writes must not wait for operations that cross the link.
+    // Skip the budget, so that local writes do not wait for remote datacenters. `Home` has limits.
     if (isFar) return counted()
     return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, counted)
   }
 
   /**
-   * Forwards a change to the key's home, or that of a contended key to the node that makes all its
-   * changes.
+   * Forwards a change if the key's home is another datacenter, or if the key is contended and one
+   * node makes all its changes.
    * @returns undefined if this node should make the change itself.
    */
   passing<Reply>(
@@ -532,10 +537,7 @@ export class KeyService {
     return this.owner.isFollowed(key)
   }
 
-  /**
-   * Whether several commands can be carried out atomically. Nodes of an earlier release cannot do
-   * that.
-   */
+  /** Whether atomic operations are available. Nodes of an earlier release lack them. */
   get isAtomic(): boolean {
     return this.owner.coordinator.shared.serial?.hasEarlierMember !== true
   }
@@ -571,7 +573,7 @@ export class KeyService {
     const forward = (untilMs: number, keys: readonly Buffer[]) => {
       // The runs on this node so far were undone.
       last = undefined
-      // The other node would get the new epoch, and miss what has happened to the keyspaces.
+      // Do not forward once the keyspaces have changed: the other node would not notice that.
       return keyspaces.epoch === epoch ? elsewhere?.(untilMs, keys) : undefined
     }
     const changedBy = () => last?.changed.values() ?? []
@@ -635,8 +637,8 @@ export class KeyService {
   }
 
   /**
-   * @param level Levels below a quorum are raised to one, because an outdated replica could bring
-   * back an old value.
+   * The non-atomic `update`. Levels below a quorum are raised to a quorum, because a stale replica
+   * could bring back an old value.
    */
   private async race<Reply>(
     key: Buffer,
@@ -650,11 +652,11 @@ export class KeyService {
     const isTooWeak = isWeak(coordinator.shared.view!.rowOf(partition), level)
     const safeLevel = isTooWeak ? quorumAbove(level) : level
     let why = `the key was written ${CHANGES_MAX} times while it was to be changed`
-    // 'unknown' after a write of this loop was overwritten, because other clients may have seen it.
+    // Becomes 'unknown' once a write of this loop is overwritten, as others may have seen it.
     let applied: CassioError['applied'] = 'none'
     for (let round = 0; round < CHANGES_MAX; round += 1) {
-      // This must be read before the value. Then every write that the read misses gets a later
-      // stamp, however long this node is delayed.
+      // Read the clock before the value. Then every write that the read misses gets a later stamp,
+      // however long this node is delayed.
       const agreedMs = stamper.reading.stampTimeMs - settings.repairLagMs / 2
       const found = await this.read(key, safeLevel, deadlineMs).catch((error: CassioError) => {
         throw new CassioError(error.code, error.message, { causes: error.causes, applied })
@@ -676,8 +678,7 @@ export class KeyService {
   }
 
   /**
-   * Returns an operation as a task for the rounds of its key, under the limits of the node and of
-   * the key's keyspace.
+   * Wraps an operation as a Paxos task that obeys the limits of the node and of the keyspace.
    * @param epoch `KeyspaceRules.epoch` at the client's node.
    */
   changeOf<Reply>(
@@ -717,7 +718,8 @@ export class KeyService {
         serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, each, deadlineMs),
       )
     const { home } = serial!
-    // Other nodes' commands arrive as transactions, and every round between would make them fail.
+    // If the home spans datacenters, other nodes' commands arrive as transactions. Plain Paxos
+    // rounds in between would make those fail, so use a transaction too.
     const inHome = home?.isWide(key)
       ? () => runInTransaction(this.owner.transactions, { key, operation: change, deadlineMs })
       : work
@@ -832,7 +834,7 @@ class PromiseRequester implements Requester {
   }
 
   onFound(_token: number, cell: Buffer, at: number): void {
-    // A cell's record begins with the stamp of the last change.
+    // A cell written by an atomic operation has the stamp of its last change in its record.
     const recordAt = at + cellSize(cell, at) - cellRecordBytes(cell, at)
     const stampAt = isSerial(cell, at) ? recordAt : at + CELL_STAMP_AT
     this.found({

@@ -20,12 +20,13 @@ import type { Effect, KeyState } from '../../replication/paxos/operations/advanc
 import { found } from '../../replication/paxos/operations/commands'
 
 /**
- * Changes the lines of locks (`protocol/src/values/lock-line.ts`) in the order in which the calls
- * arrive. With conditional writes, a distant caller would lose each time to nearer ones.
+ * Changes the *line* of a lock, its queue of holder and waiters
+ * (`protocol/src/values/lock-line.ts`), in the order in which the calls arrive. With conditional
+ * writes, a distant caller would always lose to nearer callers.
  *
- * A member's fencing token is the moment of the stamp with which it has joined, and all operations
- * of a round share that moment. So a round has at most one join: joins of a key wait for each
- * other here, and a join waits for the next round if its own has a write that may be a join.
+ * A caller's fencing token is the time part ("moment") of the stamp with which it joined, and all
+ * operations of a Paxos round share that moment. So a round may have at most one join: joins of a
+ * key wait for each other here, and a join moves to the next round if its own may already have one.
  */
 
 export interface LineEditOptions {
@@ -33,16 +34,15 @@ export interface LineEditOptions {
   readonly valueBytesMax: number
 }
 
-/** Runs an atomic operation on the key, under the call's name and deadline. */
+/** Runs an atomic operation on the key, with the call's id and deadline. */
 export type RunOnKey = (
   operation: (keyState: KeyState, stamp: StampText) => Effect,
 ) => Promise<unknown>
 
 const NEXT_ROUND: SerialAnswer = Object.freeze({ applied: false })
 
-/** Applies joins, heartbeats and leaves to the lines of locks. See the top of this file. */
 export class LineEdits {
-  /** By the key's name: resolves when the latest join has ended. Each call's deadline bounds it. */
+  /** By key: resolves when the latest join has ended. The calls' deadlines bound the wait. */
   private readonly joins = new KeyMap<Promise<unknown>>()
   /** The stamp of the latest edit that is not a join, and had no join before it in its round. */
   private beforeJoin: StampText | undefined
@@ -98,7 +98,7 @@ function parseLine(kind: ValueKind, bytes: Buffer): LockLine | null {
   return Array.isArray(line.entries) && line.entries.every(isEntry) ? (line as LockLine) : null
 }
 
-/** A heartbeat or a leave has a word and an id. */
+/** A heartbeat or a leave has only a word and an id, so it is never larger than this. */
 const UPKEEP_BYTES_MAX = 128
 
 /** Whether an edit can only keep or remove an entry that the line has already. */

@@ -18,17 +18,17 @@ import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { FoundValue } from './key-operation'
 
 /**
- * While a watch follows its key, a collection stays one value up to this many times the usual size,
- * but only as long as journals record its value. Each event then has one, however soon the next
- * change comes.
+ * While a watch follows its key, a collection stays one value up to this many times the usual
+ * limit, as long as the value fits into the change journal. Every event then carries its value,
+ * however soon the next change comes.
  */
 const FOLLOWED_FACTOR = 8
 
 export interface NextValuesParts {
   readonly valueBytesMax: number
-  /** A collection that an operation leaves larger than this becomes a header with elements. */
+  /** A collection that grows beyond this is split into a header and a cell per element. */
   readonly smallCollectionBytesMax: number
-  /** Whether the cluster has the feature level for that. */
+  /** Whether the cluster has the feature level for large collections. */
   readonly mayEnlarge: () => boolean
   /** Whether this node's journal records the key's changes. */
   readonly isFollowed: (key: Buffer) => boolean
@@ -48,7 +48,7 @@ export class NextValues {
     return { kind: value.kind, bytes: value.bytes, expiryMs }
   }
 
-  /** Like `withExpiry`, for a command that another node may get in place of this one. */
+  /** Like `withExpiry`, for a command that may be forwarded to another node. */
   toCommand(key: Buffer, command: KeyCommand): KeyCommand {
     if (command.do !== 'set') return command
     const value = this.withExpiry(key, command.value)
@@ -67,7 +67,7 @@ export class NextValues {
     value: StoredValue,
     replaced: StoredValue | undefined,
   ): StoredValue {
-    // A collection that was built under a hidden key is new to users.
+    // A collection that was staged under a hidden key has not counted against the quota yet.
     if (kindOfKey(from).quotas !== 'limit') this.parts.keyspaces.checkGrowth(to, value, replaced)
     return new HeaderValue(headerOf(value, from), this.parts.keyspaces.expiryOf(to, value.expiryMs))
   }
@@ -96,7 +96,7 @@ export class NextValues {
     return large ?? next
   }
 
-  /** A value that only gets another expiry, or moves to another key, keeps its form. */
+  /** Whether to convert to a large collection. A mere new expiry or a rename never does. */
   private isTooLarge(key: Buffer, next: StoredValue, found: FoundValue | undefined): boolean {
     const { smallCollectionBytesMax, mayEnlarge, isFollowed } = this.parts
     if (next.kind !== ValueKind.dataType || next.bytes.length <= smallCollectionBytesMax)
@@ -110,7 +110,7 @@ export class NextValues {
     return next.bytes.length > followedBytesMax || !isFollowed(key)
   }
 
-  /** @returns undefined if the value is damaged, or has more items than a header can list. */
+  /** Converts to a large collection; undefined if damaged, or a header cannot list all items. */
   private enlarged(key: Buffer, small: StoredValue, elements: ElementSession) {
     const type = small.bytes[ITEMS_TYPE_AT]!
     const form = this.parts.forms(type)

@@ -17,7 +17,7 @@ import { ClientKeyspace } from './client-keyspace'
 import type { CollectionReader } from './collection-reader'
 import type { KeyService } from './key-service'
 
-/** Finds the chunks of files that have left the replicas. */
+/** Reads the chunks of files that have moved from the replicas to a bucket. */
 export interface BucketChunks {
   read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined>
 }
@@ -38,9 +38,8 @@ export interface NodeContextParts {
   readonly usage: Usage | undefined
   readonly access: AccessControl
   /**
-   * Carries out a client's control call, such as `status`, `scan` or `explain`, as far as its login
-   * permits.
-   * @param epoch That of the client's map, if it has one.
+   * Carries out a client's control call, such as `status` or `scan`, if its login permits.
+   * @param epoch The epoch of the client's cluster map, if it has one.
    */
   readonly call: (
     method: string,
@@ -68,7 +67,7 @@ export class NodeContext {
   readonly access: AccessControl
   readonly bucket: BucketChunks
   readonly call: NodeContextParts['call']
-  /** Keyspace 0, in which clients begin. It finds the others. */
+  /** Keyspace 0, in which clients begin. Its methods look up the other keyspaces. */
   readonly keyspace: ClientKeyspace
 
   constructor(private readonly parts: NodeContextParts) {
@@ -106,7 +105,7 @@ export class NodeContext {
     return this.parts.membership.view?.map.epoch ?? 0
   }
 
-  /** Says whether a feature that needs a level may be used. */
+  /** Says which features the cluster's feature level allows. */
   get features(): FeatureGate {
     return this.parts.membership.features
   }

@@ -13,8 +13,8 @@ interface Shared {
 }
 
 /**
- * The mirrors of a node. Callers with the same filter and level share one, which ends with the
- * last of them.
+ * The node's own mirrors: self-updating copies of the keys with a prefix. Callers with the same
+ * filter and level share one mirror, which closes when its last caller leaves.
  */
 export class NodeMirrors {
   private readonly shared = new Map<string, Shared>()

@@ -1,17 +1,14 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 import { CassioError, invariant } from '@cassiopeia/protocol'
 
-/** A request that has to wait. */
 export interface BudgetWaiter {
   /** Called when waiting requests may try again. There may not be enough space for all of them. */
   goOn(): void
 }
 
-/**
- * Each request counts this much more than its bytes, so that many small ones also reach the limit.
- */
+/** Added to each request's bytes, so that many small requests also reach the limit. */
 export const OVERHEAD_BYTES = 64
-/** How soon requests try again if others than those of the budget have kept them waiting. */
+/** How soon requests try again after `isFullFor` has kept them waiting. */
 const RECHECK_MS = 5
 
 /**
@@ -31,13 +28,13 @@ export class RequestBudget {
     private readonly nowMs: () => number,
     /** A lower limit for connections that already have a request in progress. */
     private readonly pipelinedBytesMax: number = bytesMax,
-    /** Asks about a further limit, which the budget's requests share with others. */
+    /** Checks a further limit, which this budget's requests share with requests outside it. */
     private readonly isFullFor?: (bytes: number, takenBytes: number) => boolean,
   ) {}
 
   /**
-   * @returns whether the request may begin: it is below the limit, or the only one. Then call
-   * `give` when it has ended. Otherwise `waiter.goOn` is called when it may try again.
+   * @returns true if the request fits or is the only one. Call `give` when it has ended. After
+   * false, `waiter.goOn` is called when the request may try again.
    */
   take(bytes: number, waiter: BudgetWaiter, isPipelined = false): boolean {
     const taken = bytes + OVERHEAD_BYTES

@@ -20,21 +20,21 @@ import { type CollectionReader, cellOf, headerIn } from './collection-reader'
 export interface ScanTerms {
   readonly level: ConsistencyCode
   readonly keysOnly: boolean
-  /** See `ScanParams`. */
+  /** Whether large collections are returned as type and size only, without their elements. */
   readonly omitsLarge?: boolean
-  /** Undefined if the scan goes by key. */
+  /** Undefined if the scan is in key order instead of partition order. */
   readonly partitionBits: number | undefined
   readonly deadlineMs: number
 }
 
 /** At most this many collections are assembled for one page. Each needs reads of its own. */
 const ASSEMBLED_MAX = 128
-/** An item takes about this much in a value besides its own bytes. */
+/** The approximate overhead of each item in an assembled value. */
 const ITEM_BYTES = 8
 
 /**
- * Replaces the headers in a page of a scan by values. The page ends early if these are too large or
- * too many. A collection that was deleted meanwhile is left out.
+ * Replaces the headers of large collections in a scan's page by assembled values. The page ends
+ * early if those are too large or too many. A collection deleted meanwhile is left out.
  * @throws CassioError like all reads.
  */
 export async function withoutHeaders(
@@ -94,7 +94,7 @@ async function assemble(
     const found = await reader.assemble(key, headerIn(cell, 0), level, deadlineMs)
     return found && cellOf(key, found)
   } catch (error) {
-    // A collection that has lost elements must not keep a scan from all later keys.
+    // A collection that has lost elements must not stop the scan from reaching later keys.
     if ((error as CassioError).code === 'CASSIO_CORRUPT') return omittedCell(cell)
     throw error
   }

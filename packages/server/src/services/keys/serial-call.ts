@@ -30,7 +30,7 @@ const INTEGER = /^-?\d{1,19}$/
 
 /**
  * Carries out a command on a collection.
- * @param run Runs its task under the operation's name.
+ * @param run Runs the command's task under the call's token, which makes retries safe.
  */
 export type CollectionChanger = (
   key: Buffer,
@@ -39,14 +39,14 @@ export type CollectionChanger = (
   run: (task: Task['run'], mayBeIdle: boolean) => Promise<SerialAnswer>,
 ) => Promise<SerialAnswer>
 
-/** The answer to a repeat whose first result was too large to be kept. */
+/** The answer to a retry whose first result was too large to be stored. */
 const DONE: SerialAnswer = Object.freeze({ applied: true })
 
 export interface SerialCallOptions {
   readonly wallMs: number
   readonly valueBytesMax: number
   readonly deadlineMs: number
-  /** The call comes from a client, and was not passed on by another node. */
+  /** Whether the call comes directly from a client, and was not forwarded by another node. */
   readonly isFirst: boolean
   readonly lines: LineEdits
   readonly changeCollection: CollectionChanger
@@ -56,10 +56,10 @@ export interface SerialCallOptions {
 }
 
 /**
- * Serves a client's call 'serial', or passes it on to the node that coordinates the key for all
- * nodes.
+ * Serves a client's call 'serial', an atomic operation on one key. It may be forwarded to the node
+ * that coordinates that key for all nodes.
  * @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, and as
- *   `SerialService.run`.
+ * `SerialService.run`.
  */
 export async function answerSerial(
   serial: SerialService,
@@ -90,7 +90,7 @@ function forwardedCall(params: SerialParams, deadlineMs: number): ForwardedCall 
 }
 
 /**
- * Forwards an operation to the leader in its key's home, under the rules of `Home`.
+ * Forwards an operation to the leader in its key's home datacenters, by the rules of `Home`.
  * @param runHere Carries it out on this node, if the key's leader does not answer.
  */
 export function runFromOutside(
@@ -142,8 +142,7 @@ async function carryOut(
     })
   } else {
     const operation = operationOf(key, withExpiry(key, command, options), keyspaces, epoch)
-    // If a repeated operation has already been done, its own change may have made the condition
-    // false.
+    // A retry must not be skipped as idle: its first attempt may have made the condition false.
     const isConditional =
       command.do === 'count' || ('when' in command && command.when !== undefined)
     // A higher fence is a change without a new value, which `runUnlessIdle` would not notice.
@@ -168,9 +167,7 @@ async function findSerial(
   return found(keyState, keyState.value !== undefined)
 }
 
-/**
- * Finds out whether an operation took effect. If not, the key's record rules out that it ever will.
- */
+/** Finds out whether an operation took effect. If not, it is barred from ever taking effect. */
 async function findOutcome(
   serial: SerialService,
   key: Buffer,
@@ -278,7 +275,7 @@ function withExpiry(key: Buffer, command: KeyCommand, options: SerialCallOptions
   return { ...command, expiryMs: keyspaces.givenExpiryOf(key, command, wallMs) }
 }
 
-/** Returns a value whose time to live, or that of its keyspace, has become an expiry. */
+/** Turns a value's time to live, or else that of its keyspace, into an expiry time. */
 export function expiring(
   key: Buffer,
   given: GivenValue,
@@ -288,7 +285,7 @@ export function expiring(
   return { ...value, expiryMs: keyspaces.givenExpiryOf(key, given, wallMs) }
 }
 
-/** Like `expiring`, for a value that ends in another way, and needs no default. */
+/** Like `expiring`, but without the keyspace's default, for a value that ends in another way. */
 export function expiringWithoutDefault(
   { ttlMs, ...value }: GivenValue,
   wallMs: number,

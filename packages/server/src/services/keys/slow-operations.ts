@@ -11,12 +11,13 @@ import type { TransactionCoordinator } from '../../replication/transactions/tran
 import type { FoundKey, TransactionView } from '../../replication/transactions/transaction-view'
 
 /**
- * A round that reads elements takes longer than one that does not, and keeps only this node's
- * changes waiting. So a node that keeps changing the key could have every such round refused. An
- * operation to which that happens becomes a transaction that locks the key before it reads.
+ * Keeps operations on large collections from starving. A Paxos round that reads elements is slow,
+ * and only this node's own changes wait for it. So another node that keeps changing the key could
+ * overtake every such round. An operation that is overtaken becomes a transaction that locks the
+ * key before it reads.
  */
 
-/** The result of an operation that has left its round, and has changed nothing. */
+/** The result of an operation that has given up on rounds without changing anything. */
 const NEEDS_LOCK: unique symbol = Symbol('needs a lock')
 
 export interface SlowOperation {
@@ -27,7 +28,7 @@ export interface SlowOperation {
 }
 
 /**
- * Runs an operation in rounds, and with a lock once these are overtaken.
+ * Runs an operation in Paxos rounds, or with a lock once those rounds are overtaken.
  * @param inRounds Runs an operation in the key's queue.
  * @returns the operation's result. @throws its errors; CassioError.
  */
@@ -36,7 +37,7 @@ export function runInRoundsOrLocked(
   slow: SlowOperation,
   inRounds: (operation: Task['run']) => Promise<unknown>,
 ): Promise<unknown> {
-  // If a refused round has carried it out after all, the key's record answers before this runs.
+  // If an overtaken round took effect after all, its stored result is returned before this runs.
   const unlessOvertaken: Task['run'] = (keyState, stamp, elements) =>
     elements!.isOvertaken && keyState.value?.kind === HEADER_KIND
       ? { result: NEEDS_LOCK }
@@ -68,7 +69,7 @@ export function runInTransaction(
   return transactions.run(program, [key], deadlineMs, { locksFirst })
 }
 
-/** Asks the view for the stamp only if the operation needs it, because that may end the batch. */
+/** Fetches the stamp only on demand, because that may end the batch of transactions. */
 class StateInView implements KeyState {
   readonly value: StoredValue | undefined
   readonly fence: Moment = NEVER

@@ -20,32 +20,26 @@ import {
 } from './key-operation'
 import type { NextValues } from './next-values'
 
-/** The limit for the messages of one transaction. Each counts `MESSAGE_BYTES` besides its own. */
+/** Limits the messages of one transaction. Each counts `MESSAGE_BYTES` besides its size. */
 const MESSAGES_BYTES_MAX = 64 * 1024 * 1024
 const MESSAGE_BYTES = 512
 
 type Message = readonly [channel: Buffer, message: Buffer]
 
-/**
- * The keys of the cluster, for atomic changes of several keys. The function that uses them may run
- * several times, of which only the last run counts.
- */
+/** A transaction's view of the keys. The transaction may rerun, and only its last run counts. */
 export interface AtomicKeys {
   /** The keys that have been changed so far. */
   readonly changedKeys: Iterable<Buffer>
-  /** Those of them that had no value before. */
+  /** The changed keys that had no value before. */
   readonly newKeys: readonly Buffer[]
   hasChanged(key: Buffer): boolean
   find(key: Buffer): FoundValue | undefined
-  /**
-   * @throws the errors of `operation`; CassioError CASSIO_VALUE_TOO_LARGE. Nothing has changed
-   *   then.
-   */
+  /** @throws the errors of `operation`, or CASSIO_VALUE_TOO_LARGE. Nothing has changed then. */
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result
   /**
-   * Moves a value to another key of the same keyspace. A header must not get there in any other
-   * way: the generation's first cell must name that key from the same moment on, or its elements
-   * would be removed. The quota applies only if `from` is a hidden key.
+   * Moves a value to another key of the same keyspace. A large collection's header must move only
+   * this way: the first cell of its generation must name the new key in the same transaction, or
+   * the sweeper would remove the elements. The quota applies only if `from` is a hidden key.
    * @param value The value that `from` has, or its next one. @throws as `update`.
    */
   move(from: Buffer, to: Buffer, value: StoredValue): void
@@ -56,11 +50,10 @@ export interface AtomicKeys {
    * @throws CassioError CASSIO_VALUE_TOO_LARGE if the messages of the transaction are too large.
    */
   publish(channel: Buffer, message: Buffer): void
-  /** Runs a function. If it throws, its changes and messages are undone. @throws the same. */
+  /** Runs a function. If it throws, its changes and messages are undone, and this rethrows. */
   attempt<Result>(run: () => Result): Result
 }
 
-/** The keys within a transaction. */
 export class TransactionKeys implements AtomicKeys {
   readonly messages: Message[] = []
   /** The changed keys, for clients that wait for a change. */
@@ -96,7 +89,7 @@ export class TransactionKeys implements AtomicKeys {
     return versionIn(this.view.find(key))
   }
 
-  /** Compares with an earlier result of `versionOf`. This never waits for the next batch. */
+  /** Compares with an earlier `versionOf`. Unlike that, it never waits for the next batch. */
   hasVersion(key: Buffer, version: string): boolean {
     return !this.view.isChanged(key) && this.versionOf(key) === version
   }
@@ -151,8 +144,9 @@ export class TransactionKeys implements AtomicKeys {
   }
 
   /**
-   * A generation that is not committed yet gets its first cell later, for the key that has it then.
-   * Its id differs in each run of the transaction, so no run would ever find that cell's key read.
+   * Points the generation's first cell at `key`. A generation that this transaction has created is
+   * skipped: it gets its first cell later, for the key that has it then. Its id differs in each
+   * run, so the transaction would ask for a key that it has not read yet, again and again.
    */
   private setOwner(generation: Generation, key: Buffer): void {
     if (this.view.elements!.hasCreated(generation)) return

@@ -8,12 +8,9 @@ import {
 
 /** Values up to this size are not counted. */
 const SMALL_BYTES = 4 * 1024
-/** The weight of a smaller value in the moving average `usualBytes`. A larger one replaces it. */
+/** The weight of a smaller value in the average `usualBytes`. A larger value replaces it. */
 const DECAY = 1 / 16
-/**
- * All reserved values together take at most this fraction of the memory for answers, because they
- * are copied before they are sent.
- */
+/** Reserved values may take this share of the memory for answers, since sending copies them. */
 const SHARE_MAX = 1 / 8
 
 /**
@@ -40,9 +37,7 @@ export class ValueBudget implements OutputHolder {
     this.share = new OutputShare(budget, this, Number.POSITIVE_INFINITY)
   }
 
-  /**
-   * Whether reads are waiting. Then commands that already hold a value should not begin more reads.
-   */
+  /** Whether reads are waiting for memory. Callers that hold a value should then start no more. */
   get isShort(): boolean {
     return this.waiting.size > 0
   }
@@ -71,7 +66,7 @@ export class ValueBudget implements OutputHolder {
     })
   }
 
-  /** Updates the expected size of values with that of one that was read. */
+  /** Updates the expected size of values, given the size of a value that was just read. */
   observe(bytes: number): void {
     const { usualBytes } = this
     const less = (usualBytes - bytes) * DECAY
@@ -103,8 +98,7 @@ export class ValueBudget implements OutputHolder {
     try {
       return await read()
     } finally {
-      // Released after this turn: by then the answer is written, and counts in its connection's
-      // share.
+      // Release after this turn, when the answer is written and charged to its connection.
       this.timers.soon(() => {
         this.heldBytes -= bytes
         this.trim()

@@ -21,19 +21,19 @@ export interface BlockKeeperParts {
   readonly store: CellStore
   readonly local: LocalReplica
   readonly state: RepairState
-  /** The record as the node has found it at its start. */
+  /** The keyspace id of each block, as recorded on disk at startup (`block-record.ts`). */
   readonly recorded: ReadonlyMap<number, number>
   readonly ports: Pick<Ports, 'disk' | 'timers' | 'random' | 'logger'>
 }
 
 /**
- * Gives each block of this node's partitions to the keyspace that the cluster map names. Numbers
- * are reused, so a block may still hold the cells and proofs of a purged keyspace: the node may
- * have been down, or have crashed while it removed them. When the map has another id than the
- * record, the node takes these steps:
+ * Assigns each block of this node's partitions to the keyspace that the cluster map names. A block
+ * is all partitions of one keyspace number. Numbers are reused, so a block may still hold the cells
+ * and repair proofs of a purged keyspace: the node may have been down, or have crashed while it
+ * removed them. When the map has another keyspace id for a block than the record on disk:
  *
- * 1. It refuses all cells of the block, and forgets its cutoffs, proofs and promises. An old proof
- *    would let the store purge tombstones of the new keyspace that other replicas lack.
+ * 1. The node refuses all cells of the block, and forgets its repair cutoffs, proofs and Paxos
+ *    promises. An old proof would let the store purge new tombstones that other replicas lack.
  * 2. It makes that durable, and drops the block's partitions from the store.
  * 3. It records the new id, and only then accepts cells with this id.
  *
@@ -42,18 +42,18 @@ export interface BlockKeeperParts {
  * Reads need no such care, because every key begins with its keyspace's id. A block without a
  * recorded id is not dropped, so the loss of the record deletes nothing.
  *
- * Rejected: emptying the block before the map is used. That needs a flush, and a node with a full
- * disk would stay with an old map.
+ * Rejected: emptying the block before the map is used. That needs a flush, so a node with a full
+ * disk would be stuck with an old map.
  */
 export class BlockKeeper implements KeyspaceCells {
-  /** By number: how many cells have arrived. */
+  /** By keyspace number: how many cells have arrived. */
   readonly arrivals: number[] = []
-  /** Their sum. */
+  /** The sum of `arrivals`. */
   allArrivals = 0
-  /** The ids by number, in the record and in the map. */
+  /** Keyspace ids by number: `recorded` as on disk, `wanted` as in the map. */
   private recorded: ReadonlyMap<number, number>
   private wanted: ReadonlyMap<number, number>
-  /** By number: the id whose cells are accepted. */
+  /** By keyspace number: the id whose cells are accepted. */
   private readonly open: (number | undefined)[] = []
   private isListed = false
   private readonly loop: WorkLoop
@@ -85,8 +85,8 @@ export class BlockKeeper implements KeyspaceCells {
   }
 
   /**
-   * Call this once a second. A round that began before a purge may get promises in the block of the
-   * next keyspace, and no cell can ever end them.
+   * Removes Paxos promises for the keys of purged keyspaces. A round that began before the purge
+   * may still get such promises, and no cell can ever end them. Call this once a second.
    */
   liftPurgedPromises(): void {
     const { promises } = this.parts.local
@@ -118,7 +118,7 @@ export class BlockKeeper implements KeyspaceCells {
     return id === 0 || this.open[keyspaceNumber(id)] === id
   }
 
-  /** @returns whether all blocks are as the map has them, now or within this time. */
+  /** Waits up to `timeoutMs` until all blocks match the map. Returns whether they do. */
   async settle(timeoutMs: number): Promise<boolean> {
     if (this.isSettled) return true
     const rest = new Sleeper(this.parts.ports.timers)
@@ -173,7 +173,7 @@ export class BlockKeeper implements KeyspaceCells {
     const partitions = numbers.flatMap((number) => this.partitionsOf(number))
     await state.save()
     await store.drop(partitions)
-    // Digests that were computed before are invalid now.
+    // Counting an arrival invalidates the repair digests that were computed before.
     for (const partition of partitions) state.cutoffs.arrivals[partition]! += 1
     ports.logger.info('keyspaces purged', { numbers: numbers.join(', ') })
   }

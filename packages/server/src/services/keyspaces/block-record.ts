@@ -3,8 +3,8 @@ import { CassioError, keyspaceNumber } from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 
 /**
- * The record file `keyspaces` says whose cells each block of partitions may hold: a u32 id for each
- * block that is not empty, in the order of their numbers. A node without keyspaces has no file.
+ * The file `keyspaces` records which keyspace owns each block of partitions: one u32 keyspace id
+ * per block in use, ordered by keyspace number. A node without keyspaces has no such file.
  */
 const ID_BYTES = 4
 

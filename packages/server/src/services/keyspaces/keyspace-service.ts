@@ -32,8 +32,8 @@ export interface KeyspaceServiceParts
  * A node's part in keyspaces. It is loaded when the cluster first has one, or a client asks.
  *
  * - This class serves the calls of `protocol/src/calls/keyspace-calls.ts`. The leader of the voters
- *   decides on changes, by `cluster/members/edit-keyspaces.ts`.
- * - `BlockKeeper` gives each block of partitions to its keyspace, and empties it after a purge.
+ *   decides on changes, in `cluster/members/edit-keyspaces.ts`.
+ * - `BlockKeeper` opens a keyspace's partitions (its block), and empties them after a purge.
  * - `KeyspaceSizes` measures keyspaces, with a `SizeMeter` for each.
  * - Requests are checked by `replication/coordinator/keyspace-rules.ts`.
  */
@@ -87,7 +87,7 @@ export class KeyspaceService {
     return this.sizes.measureShares()
   }
 
-  /** The keyspaces with the sizes that need no measuring; undefined if there is only 'default'. */
+  /** Lists the keyspaces, with sizes for those with a quota; undefined if only 'default' exists. */
   status(): KeyspaceInfo[] | undefined {
     const map = this.parts.membership.view?.map
     if (map === undefined || (map.keyspaces ?? []).length === 0) return undefined
@@ -101,7 +101,7 @@ export class KeyspaceService {
     return this.keeper.close()
   }
 
-  /** A size may be exact, so it would show the writes of keys that the caller may not read. */
+  /** Sizes need a permission, because an exact size reveals writes to unreadable keys. */
   private async list(withSizes: boolean, login: Login): Promise<KeyspaceList> {
     const sizes = withSizes ? await this.sizes.ofAll() : undefined
     const { map } = this.parts.membership.view!
@@ -114,7 +114,7 @@ export class KeyspaceService {
     return { epoch: map.epoch, keyspaces }
   }
 
-  /** Waits for the live members. @returns the addresses of all that do not confirm the map. */
+  /** Waits for live members to apply the map. Returns the addresses of all that have not. */
   private async membersWithout(epoch: number): Promise<string[]> {
     const { membership, calls } = this.parts
     const view = membership.view!

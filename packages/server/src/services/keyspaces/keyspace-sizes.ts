@@ -16,7 +16,7 @@ import { SizeMeter, type SizeMeterParts } from './size-meter'
 const REST_FACTOR = 20
 /** A node spends about this long on measuring for a list of sizes. */
 const LIST_MS = 300
-/** Small shares are not gossiped. Together they are at most this part of the quota. */
+/** Tiny shares are not gossiped. Those of all nodes total at most this part of the quota. */
 const NEGLECTED_SHARE = 0.001
 const ANSWER_MS = 4_000
 /** Shares that heartbeats do not bring are fetched this often, while clients write. */
@@ -32,8 +32,9 @@ export interface KeyspaceSizesParts extends Pick<SizeMeterParts, 'store' | 'cuto
 }
 
 /**
- * The sizes of keyspaces. Those with a quota are measured whenever they change, and each node
- * gossips its shares. Others are measured only for a list.
+ * Tracks the sizes of keyspaces. Each node measures its *share*: the partitions that it leads.
+ * Keyspaces with a quota are measured whenever they change, and the shares are gossiped. Other
+ * keyspaces are measured only when a client lists the sizes.
  */
 export class KeyspaceSizes {
   /** This node's shares of the keyspaces with a quota, for its heartbeats. */
@@ -43,11 +44,11 @@ export class KeyspaceSizes {
   private members = 1
   /** The sums of the gossiped shares, if a request has needed them in this second. */
   private reported: ReadonlyMap<number, number> | undefined
-  /** By id: the count of cells at the last sample, unless `seen` has changed since. */
+  /** By id: the keyspace's cell arrivals at its last sample. Cleared when `seen` changes. */
   private readonly sampled = new Map<number, number>()
-  /** The view, and by seat which members were live. They decide on this node's partitions. */
+  /** The last view and its live members, which determine the partitions that this node leads. */
   private seen: { readonly view: ClusterView; readonly live: readonly boolean[] } | undefined
-  /** No sample is due until the count of all cells changes, or until this time of the wall clock. */
+  /** No sample is due until `allArrivals` changes, or until the wall clock reaches `untilMs`. */
   private exact: { readonly arrivals: number; readonly untilMs: number } | undefined
   private working: Promise<unknown> | undefined
   private listing: Promise<KeyspaceBytes> | undefined
@@ -61,7 +62,6 @@ export class KeyspaceSizes {
     }
   }
 
-  /** Call this with each map. */
   setMap({ keyspaces = [], members }: ClusterMap): void {
     this.limited = keyspaces.filter(({ quotaBytes }) => quotaBytes !== undefined)
     this.members = members.length
@@ -86,7 +86,7 @@ export class KeyspaceSizes {
     this.sampleDue(wallMs)
   }
 
-  /** Whether this node may measure other partitions than at the last call. */
+  /** Whether the partitions that this node measures may have changed since the last call. */
   private hasOtherPartitions(): boolean {
     const view = this.parts.view()
     const { seen } = this
@@ -149,7 +149,7 @@ export class KeyspaceSizes {
     const { clock } = this.parts.ports
     const ids = this.ids()
     const untilMs = clock.monotonicMs() + LIST_MS
-    // Callers cannot keep a node measuring: it works ahead of its rests only by one list.
+    // Clients cannot keep a node measuring: it may owe the rest of at most one listing.
     if (this.restUntilMs > untilMs + LIST_MS * REST_FACTOR) return this.sharesOf(ids)
     for (let due = ids, rounds = 0; due.length > 0 && rounds < REST_FACTOR; rounds += 1) {
       while (this.working !== undefined) await this.working
@@ -169,7 +169,7 @@ export class KeyspaceSizes {
       for (const id of ids) {
         if (!keeper.isOpen(id)) continue
         const meter = this.meterOf(id)
-        // A damaged partition is rebuilt by others. The earlier estimate stays meanwhile.
+        // If a partition is damaged, keep the earlier estimate until it has been rebuilt.
         await meter.sample(view()).catch(() => {})
       }
       this.updateGossiped()

@@ -1,7 +1,7 @@
 /** A measurement of one partition. */
 export interface Measured {
   readonly partition: number
-  /** Its count of arrivals before the measurement began. */
+  /** How many cells the partition had received before the measurement began. */
   readonly arrivals: number
   readonly bytes: number
   /** When the first of its values expires; Infinity if none does. */
@@ -14,14 +14,14 @@ const KEPT_WEIGHT = 0.5
 /**
  * Estimates the live bytes in some partitions of one keyspace. Pure.
  *
- * A partition counts as it was last measured, until a cell arrives or a value expires. Then it is
- * stale. Stale partitions are measured in random order, so those of one sample show by how much an
- * arriving cell changes the size: new keys add to it, overwrites do not, and deletes lower it. That
- * rate is applied to the other stale ones. Partitions that were never measured count as average.
- * The result is exact once none is stale.
+ * A partition's last measurement is exact until a cell arrives or a value expires. Then the
+ * partition is stale. Stale partitions are measured in random order, so a sample shows by how much
+ * an average arriving cell changes the size: new keys add to it, overwrites do not, and deletes
+ * lower it. That rate is applied to the other stale partitions. Partitions that were never measured
+ * count as average. The result is exact once no partition is stale.
  *
- * Rejected: the sizes of tables. They include overwritten and deleted values until the next merge,
- * so a keyspace would stay above its quota after its keys were deleted.
+ * Rejected: the sizes of table files. They include overwritten and deleted values until the next
+ * compaction, so a keyspace would stay above its quota after its keys were deleted.
  */
 export class SizeEstimate {
   private readonly measured = new Map<number, Measured>()
@@ -31,7 +31,7 @@ export class SizeEstimate {
   /** @param arrivalsOf Returns the number of cells that a partition has got, modulo 2^32. */
   constructor(private readonly arrivalsOf: (partition: number) => number) {}
 
-  /** The partitions that must be measured, and when the next of the others will be. */
+  /** Returns the stale partitions, and the time at which the next one becomes stale by expiry. */
   staleAmong(partitions: readonly number[], wallMs: number): { stale: number[]; untilMs: number } {
     const stale: number[] = []
     let untilMs = Number.POSITIVE_INFINITY

@@ -17,7 +17,7 @@ import { type Measured, SizeEstimate } from './size-estimate'
 
 /** A sample reads about this much, unless a single partition is larger. */
 const SAMPLE_BYTES = 2 * 1024 * 1024
-/** The size of the first sample, in partitions. Each further one may be this many times larger. */
+/** The first sample has this many partitions. Later samples grow by up to this factor. */
 const SAMPLE_GROWTH = 8
 
 export interface SizeMeterParts {
@@ -34,7 +34,7 @@ export interface SizeMeterParts {
 export class SizeMeter {
   /** The estimate after the last sample. */
   bytes = 0
-  /** No value expires before this time; 0 while some partitions are stale. */
+  /** `bytes` is exact until a value expires at this time; 0 while some partitions are stale. */
   exactUntilMs = 0
   private readonly estimate: SizeEstimate
   private sampleSize = SAMPLE_GROWTH
@@ -62,7 +62,7 @@ export class SizeMeter {
       estimate.add(sample, wallMs)
       const fitting = Math.ceil((SAMPLE_BYTES * chosen.length) / (bytes + 1))
       this.sampleSize = Math.min(fitting, this.sampleSize * SAMPLE_GROWTH, own.length)
-      // Under steady writes some partition is always stale, so each scan counts for something.
+      // Charge a minimum, so that the loop ends: under steady writes something is always stale.
       readBytes += Math.max(bytes, SAMPLE_BYTES / SAMPLE_GROWTH)
     }
   }

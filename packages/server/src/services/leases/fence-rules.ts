@@ -8,18 +8,19 @@ import {
 import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 
 /**
- * What a session of a lease may do to a key. Each rule runs inside an atomic operation on the key.
+ * The rules for what a lease may do to a key. Each runs inside an atomic operation on the key.
  * Pure.
  *
- * A session has an even fence F, and writes its keys with it. `key-owner.ts` says how long a value
- * belongs to the session. The end of the session leaves F + 1, which is above every write of the
- * session and below the fence of any later session.
+ * A session is one period in which a program holds the lease. It has an even fencing token F, and
+ * writes its keys with that fence. `key-owner.ts` says how long a value belongs to the session. The
+ * end of the session leaves F + 1, which is above every write of the session and below the fence of
+ * any later session. A *rewrite* restores a key when the holder retakes a lease that it had lost.
  *
  * Another datacenter may have acknowledged a plain write that the home has not seen. That write has
- * taken the key from the lease. So the end and a rewrite, which no client has asked for, yield to
- * it (`Effect.yields`), as an expiry does.
+ * taken the key from the lease. No client has asked for a session's end or for a rewrite, so both
+ * lose to such a write (`Effect.yields`), as an expiry does.
  *
- * Rejected: to give the tombstone the stamp of the value that it ends. Watches and mirrors, also
+ * Rejected: giving the tombstone the stamp of the value that it deletes. Watches and mirrors, also
  * those of released SDKs, expect a change to have a recent stamp.
  *
  * `hasOwners` says whether the cluster has `FeatureLevel.leaseOwners`.
@@ -40,10 +41,7 @@ export const FenceRules = {
     return digitsOf(BigInt(`0x${fence}`) + 1n)
   },
 
-  /**
-   * A write of the holder. A delete stores its fence even if the key has no value. The result is
-   * whether the write was applied.
-   */
+  /** A write by the holder; the result says if it applied. A delete always stores its fence. */
   write(
     keyState: KeyState,
     fence: Moment,
@@ -56,12 +54,12 @@ export const FenceRules = {
   },
 
   /**
-   * Whether a lease that has taken itself again must leave a value. Its present fence is above
-   * those of all holders that came after its first session, so `write` would not protect them.
+   * Whether a holder that has lost and retaken its lease must leave a value alone. Its new fence is
+   * above those of all holders since its first session, so `write` would not protect their values.
    *
-   * A value of the lease has the fence of a session in its record, because a session is removed
-   * only after its keys. Of the other values, a rewrite leaves all: the program has not asked for
-   * it. A new write leaves those that would have refused the first session.
+   * The lease's own values have the fence of a session in its record, because a session is removed
+   * only after its keys. A rewrite leaves all other values, since the program has not asked for it.
+   * A new write leaves those values that would have refused the first session.
    * @param own The fences of the sessions in the lease's record.
    */
   isOfAnother(
@@ -77,8 +75,8 @@ export const FenceRules = {
   },
 
   /**
-   * Returns the value that a rewrite must keep, if the key has outlasted the outage. Atomic
-   * operations of other clients keep the fence, so writing the remembered value would undo them.
+   * Returns the current value, which a rewrite must keep, if the key has survived the lease's loss.
+   * Other clients' atomic operations keep the fence, and writing the old value would undo them.
    * @param earlier The fences of this holder's sessions.
    */
   keptValue(key: Buffer, keyState: KeyState, earlier: readonly Moment[]): StoredValue | undefined {
@@ -88,10 +86,10 @@ export const FenceRules = {
   },
 
   /**
-   * The end of a session. A key without a value gets the higher fence, too: it refuses a write that
-   * is still in flight. The value of another writer must keep its fence, so such a write can still
-   * replace it. Keepers therefore apply this rule again when no write can be in flight any more.
-   * The result is whether a value was deleted.
+   * The end of a session. A key without a value gets the higher fence too, so that it refuses a
+   * write that is still in flight. Another writer's value must keep its fence, so such a late write
+   * can still replace it. The `LeaseKeeper` therefore applies this rule again once no write can be
+   * in flight. The result is whether a value was deleted.
    */
   end(keyState: KeyState, fence: Moment, hasOwners: boolean): Effect {
     const ended = FenceRules.afterEnd(fence)

@@ -14,10 +14,10 @@ import type { SerialService } from '../../replication/paxos/serial-service'
 import { FenceRules } from './fence-rules'
 import type { LeaseStore } from './lease-store'
 
-/** The time limit of each key. It includes the work on the other keys of its wave. */
+/** The time limit for each key. It includes the work on the keys that began together with it. */
 const KEY_MS_MAX = 4_000
 
-/** Deletes the keys of sessions that are over, in all keyspaces. */
+/** Deletes the keys of ended lease sessions. A second pass catches writes that were in flight. */
 export class KeySweeper {
   /** How many values this sweeper has deleted. */
   deleted = 0
@@ -36,7 +36,7 @@ export class KeySweeper {
     return this.forEachKey(session, isOver, (key) => this.endAnywhere(key, session))
   }
 
-  /** Does a share of another node's first pass: see `SweepPeer`. */
+  /** Deletes some keys on behalf of another node's first pass: see `SharedSweep`. */
   sweepShare(ends: readonly SweptKey[]): Promise<boolean[]> {
     const deadlineMs = this.store.nowMs() + SHARE_MS_MAX
     const end = ([key, fence]: SweptKey) =>
@@ -64,7 +64,7 @@ export class KeySweeper {
     return this.forEachKey(session, isOver, work, true)
   }
 
-  /** Changes nothing. @throws unless each key that the session may still have can be written. */
+  /** Changes nothing. @throws unless every key that may still be the session's is writable. */
   probe(session: LeaseSession, isOver: () => boolean): Promise<void> {
     return this.forEachKey(session, isOver, async (key, deadlineMs) => {
       const isOpen = await this.isOpen(key, session, deadlineMs)
@@ -72,7 +72,7 @@ export class KeySweeper {
     })
   }
 
-  /** False if the key is known to refuse the session's writes. */
+  /** Whether the key may still accept the session's writes, because its fence is not higher. */
   private async isOpen(key: Buffer, { fence }: LeaseSession, deadlineMs: number): Promise<boolean> {
     const found = await this.store.serial.lookUp(key, deadlineMs)
     return found === undefined || found.fence <= fence
@@ -103,11 +103,9 @@ export class KeySweeper {
   }
 }
 
-/** The bounds of the number of keys that are worked on at a time, over all leases. */
+/** The bounds of the window: how many keys are worked on at a time, over all leases. */
 export const WAVE_KEYS = { min: 128, max: 512 }
-/**
- * A key that takes longer halves the window, so that heartbeats get through. Faster keys widen it.
- */
+/** A key slower than this halves the window, so heartbeats get through. Faster keys widen it. */
 const SLOW_MS = 300
 
 export interface KeyPass {
@@ -129,12 +127,12 @@ interface Queued extends KeyPass {
 }
 
 /**
- * Works on the keys of many passes in waves. The atomic operations of a wave begin in the same
- * turn, so they share their messages and their syncs. The passes take turns key by key, so a large
- * lease does not delay small ones. Callers bound the number of passes.
+ * Works on the keys of many passes in batches, called waves. The atomic operations of a wave begin
+ * in the same event loop turn, so they share their messages and disk syncs. The passes take turns
+ * key by key, so a large lease does not delay small ones. Callers bound the number of passes.
  *
- * Rejected: to begin a key whenever another has ended. The operations then drift apart, and each
- * has messages of its own.
+ * Rejected: beginning a key whenever another has ended. The operations would then drift apart, and
+ * each would need its own messages.
  */
 export class KeyWaves {
   /** The passes that have keys to begin, in the order of their turns. */
@@ -163,7 +161,7 @@ export class KeyWaves {
   private planWave(): void {
     if (this.isWaveDue || this.inFlight > this.window / 2) return
     this.isWaveDue = true
-    // Keys may end without any wait, for example on a single node. Other work must still get turns.
+    // Yield first: keys may end without any wait, as on a single node, and starve other work.
     this.timers.soon(() => {
       this.isWaveDue = false
       this.beginKeysOf(this.urgent)
@@ -223,7 +221,7 @@ export interface SweepPeer {
   sweep(call: { readonly ends: readonly SweptKey[] }): Promise<readonly boolean[]>
 }
 
-/** How long another node has for its share. After that, the keeper deletes these keys itself. */
+/** How long another node has for its share. After that, this node deletes those keys itself. */
 export const SHARE_MS_MAX = 2_000
 /** A call to another node costs more than it saves for fewer keys than this. */
 const SHARE_KEYS_MIN = 8
@@ -244,8 +242,8 @@ interface Waiting {
 }
 
 /**
- * Shares the keys of a wave among their replicas. Coordinating a delete costs more than taking part
- * in it, so a keeper that coordinated all of them would be the bottleneck.
+ * Spreads the deletes of a wave over the keys' replicas. Coordinating a delete costs more than
+ * taking part in it, so one node that coordinated all of them would be the bottleneck.
  */
 export class SharedSweep {
   private readonly shares = new Map<PeerLink, Waiting[]>()
@@ -255,16 +253,14 @@ export class SharedSweep {
     private readonly calls: Pick<PeerCalls, 'call'>,
   ) {}
 
-  /**
-   * Asks a replica of the key to apply `FenceRules.end`. @returns false if the caller must do that.
-   */
+  /** Asks a replica of the key to apply `FenceRules.end`. Returns false if the caller must. */
   async delegate(key: Buffer, fence: Moment): Promise<boolean> {
     const peer = this.serial.forwarder.leaderOf(key)
     if (peer === undefined) return false
     return new Promise((resolve) => {
       const share = this.shares.get(peer) ?? []
       this.shares.set(peer, share)
-      // By then the other keys of the wave have been added.
+      // Send in a microtask, when the other keys of the wave have been added.
       if (share.push({ end: [key, fence], resolve }) === 1) {
         void Promise.resolve().then(() => this.send(peer, share))
       }

@@ -60,8 +60,8 @@ import { bytesValue, type LeaseStore } from './lease-store'
 const WRITES_OF_ONE_CALL = 128
 const LISTED_MAX = 1_000
 /**
- * Limits the keys whose plain writes a release takes from its client's datacenter to the home, and
- * whose deletes it brings back. The other keys are replicated as usual.
+ * A release from outside the home datacenters first carries its keys' plain writes to the home, and
+ * then brings their deletes back. This limits those keys. The rest are replicated as usual.
  */
 const RETURNED_KEYS_MAX = 1_000
 
@@ -78,7 +78,7 @@ export interface SharedParts {
 export class LeaseCalls {
   /** Whether the keyspace is known to have had a lease. */
   isInUse = false
-  /** The epoch at which `IN_USE_KEY` was last found. A later map may have given up its replicas. */
+  /** The epoch at which `IN_USE_KEY` was last found. Its replicas may be lost in a later map. */
   private markedEpoch: number | undefined
 
   constructor(
@@ -113,7 +113,7 @@ export class LeaseCalls {
     const homeRequest = { level: levelIn(params), deadlineMs: untilMs, mayRunElsewhere: true }
     if (method === 'lease-release') {
       const changedBy = (deleted: unknown) => deleted as Buffer[]
-      // The home would delete a key whose plain write it has not got yet, at least until it does.
+      // Name the lease's keys, so that local plain writes reach the home before it deletes them.
       const isLocal = isLocalLevel(homeRequest.level) && !isAtHome(node.view, recordKey)
       const held = isLocal ? await this.firstKeysOf(parseSessionParams(params), untilMs) : []
       await store.serial.runFor({ ...homeRequest, keys: [recordKey, ...held], changedBy }, inHome)
@@ -125,7 +125,7 @@ export class LeaseCalls {
     return store.serial.runFor({ ...homeRequest, keys, isRepeat }, inHome)
   }
 
-  /** Carries out a call whose name and keys the user may write. A release returns its keys. */
+  /** Carries out a call after its permission check. A release returns the keys that it swept. */
   carryOut({ method, params, user }: HomeCall, deadlineMs: number): Promise<unknown> {
     const untilMs = this.limited(method, deadlineMs)
     if (method === 'lease-take') return this.take(parseTakeParams(params), untilMs, user)
@@ -133,7 +133,7 @@ export class LeaseCalls {
     return this.write(parseWriteParams(params, this.node.settings.valueBytesMax), untilMs, user)
   }
 
-  /** Keepers rely on this limit: they sweep a session for the last time after it has passed. */
+  /** Caps the time of heartbeats and writes. `LeaseKeeper` relies on that for its last sweep. */
   private limited(method: LeaseMethod, deadlineMs: number): number {
     if (method === 'lease-take' || method === 'lease-release') return deadlineMs
     return Math.min(deadlineMs, this.store.nowMs() + LEASE_CALL_MS_MAX)
@@ -162,8 +162,9 @@ export class LeaseCalls {
   }
 
   /**
-   * Writes the key by which nodes know that a keeper is needed, also after a restart.
-   * @throws CassioError CASSIO_REFUSED if a member may show the hidden keys to its clients.
+   * Writes `IN_USE_KEY`, which tells nodes to run a `LeaseKeeper`, also after a restart.
+   * @throws CassioError CASSIO_REFUSED if an older member might show the hidden keys to its
+   * clients.
    */
   private async enable(deadlineMs: number): Promise<void> {
     const { keyService, view } = this.node
@@ -226,8 +227,9 @@ export class LeaseCalls {
         return effect
       }
       const operation = (keyState: KeyState, stamp: StampText) => {
-        // The ballot of a busy key was promised ahead. A restore relies on a key being listed
-        // before the stamp of its first write.
+        // A busy key's ballot may have been promised earlier, so retry with a later stamp.
+        // Restoring a backup relies on the record listing a key before the stamp of its first
+        // write.
         if (keyState.fence !== fence && momentOf(stamp) < listedAt) return { result: 'again' }
         if (firstFence === undefined) return withinQuota(keyState, next)
         if (FenceRules.isOfAnother(key, keyState, own, firstFence, isRewrite))
@@ -251,8 +253,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Checks that the session is held, and adds the keys to its record if they are new.
-   * @returns the record from before.
+   * Checks that the session is held, and adds any new keys to its record.
+   * @returns the record as it was before.
    */
   private async listKeys(params: LeaseWriteParams, deadlineMs: number, user: LeaseUser) {
     const { name, writes, forget } = params
@@ -272,8 +274,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Ends the session and deletes its keys. A keeper does the rest, also if this call fails.
-   * @returns the first of the keys that it has swept.
+   * Ends the session and deletes its keys. A `LeaseKeeper` finishes the job, even if this fails.
+   * @returns the swept keys, up to `RETURNED_KEYS_MAX`.
    */
   private async release(
     { name, fence }: LeaseSessionParams,
@@ -294,8 +296,7 @@ export class LeaseCalls {
     // The keys of a replaced session stay for now, because its successor may write them again.
     if (session?.state !== 'ended') return []
     const isOver = () => node.isStopping || store.nowMs() >= deadlineMs
-    // Without the notice, a keeper finds the end when the session has been silent for its time to
-    // live.
+    // If this fails, a keeper still notices once the session has been silent for its time to live.
     store.notify(deadlineMs).catch(() => {})
     await this.shared.sweeper.sweep(session, isOver)
     if (!isOver()) return keysOfSession(session).slice(0, RETURNED_KEYS_MAX)
@@ -348,15 +349,13 @@ export class LeaseCalls {
   }
 }
 
-/**
- * The first heartbeat of a group waits this long. A client pings a node that takes 50 ms to answer.
- */
+/** How long a group gathers. Well below 50 ms, after which a client pings a silent node. */
 const GATHER_MS = 15
 
 /**
- * Lets heartbeats wait for each other. Those of one group then share their messages to the replicas
- * and their syncs, which cost far more than the heartbeats themselves. Clients send their
- * heartbeats at the same moments for this purpose (`client/src/leases/lease-heartbeats.ts`).
+ * Batches the heartbeats of leases. A group shares its messages to the replicas and its disk syncs,
+ * which cost far more than the heartbeats themselves. For this purpose, clients send their
+ * heartbeats at the same moments (`client/src/leases/lease-heartbeats.ts`).
  */
 export class HeartbeatGroups {
   private gathered: Promise<void> | undefined

@@ -53,7 +53,7 @@ export function parseSessionParams(params: unknown): LeaseSessionParams {
   return params as LeaseSessionParams
 }
 
-/** @throws CassioError also CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE. */
+/** @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE. */
 export function parseWriteParams(params: unknown, valueBytesMax: number): LeaseWriteParams {
   const { writes, forget, token, isRepeat, firstFence } = parseSessionParams(
     params,
@@ -122,8 +122,8 @@ export function userOf(login: Login): LeaseUser {
 }
 
 /**
- * A lease belongs to the callers that may write its name, as if that were a key of its keyspace,
- * and all of its keys. Only they may take it, keep it alive, release it or see it in a list.
+ * A caller may use a lease if it may write all of the lease's keys, and the lease's name as if that
+ * were a key. Only such callers may take, renew, release or list the lease.
  *
  * The name is checked before the record is read, so a refusal does not show whether a lease exists.
  */

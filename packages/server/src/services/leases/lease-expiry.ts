@@ -1,52 +1,45 @@
-/** After this gap between a keeper's own heartbeats, those of holders may have failed too. */
+/** After this gap in the `LeaseKeeper`'s own heartbeats, the holders' may have failed too. */
 const OWN_HEARTBEAT_LATE_MS = 2_500
 /** The bounds of the time between two reads of a heartbeat. A lease may end this much late. */
 const READ_EVERY_MS = { min: 250, max: 2_000 }
-/**
- * A holder sends three heartbeats within its time to live. After half of that time a heartbeat is
- * overdue.
- */
+/** A heartbeat is overdue after this share of the time to live. Holders send one every third. */
 const OVERDUE_SHARE = 0.5
-/** Below this number of leases, the silence of most of them does not indicate a network fault. */
+/** With fewer leases than this, a silent majority does not indicate a network fault. */
 const MANY_LEASES = 10
-/** The extra wait for many silent leases. A longer one would keep dead programs listed too long. */
+/** The extra wait if most leases are silent. More would keep dead programs listed too long. */
 const MANY_SILENT_MS_MAX = 5_000
-/** Their keys must be gone 15 s after the time to live, so each key shortens that wait by this. */
+/** Each overdue key shortens that wait: all must be gone 15 s after the time to live. */
 const MS_PER_KEY = 0.2
 
-/** A keeper's knowledge of the heartbeats of one session. */
+/** What the `LeaseKeeper` knows about the heartbeats of one session of a lease. */
 export interface Liveness {
   readonly ttlMs: number
   /** The stamp of the heartbeat that was read last; undefined before the first read. */
   stamp: string | undefined
-  /** Since when the silence counts. */
+  /** The start of the silence that counts towards the time to live. */
   sinceMs: number
-  /**
-   * A heartbeat is overdue. It stays so until a heartbeat is read, even if the silence counts anew.
-   */
+  /** Whether a heartbeat is overdue. Only a new heartbeat clears this; `restart` does not. */
   isOverdue: boolean
   /** How many keys the session has. */
   keys: number
 }
 
 /**
- * Decides when a session has been silent for its time to live. All times are the keeper's monotonic
- * clock, so no wall clock matters. Pure.
+ * Decides when a lease's session has been silent for its time to live. All times come from the
+ * monotonic clock of the `LeaseKeeper` that reads the heartbeats, so no wall clock matters. Pure.
  *
- * Safety: a session is over only if a read that began `ttlMs` after another had ended returns the
- * same heartbeat. That heartbeat was sent before the first read ended, and no later one was
- * acknowledged before the second began. So the holder's own clock has already told it that the
- * lease may be lost.
+ * Safety: a session is over only if two reads return the same heartbeat, and the second began
+ * `ttlMs` after the first ended. That heartbeat was sent before the first read ended, and no later
+ * heartbeat was acknowledged before the second began. So the holder already knows from its own
+ * clock that the lease may be lost.
  *
  * The other rules keep the keys of live programs through a fault of the cluster, until the programs
- * have taken their leases again. A session gets its whole time to live anew
+ * have taken their leases again. A session's time to live starts over
  *
  * - when the keeper's own heartbeat is late, because other heartbeats cannot have arrived either;
- * - when its heartbeat cannot be read or written, because its partition may be the only one at
- *   fault.
+ * - when its heartbeat cannot be read or written, because only its partition may be at fault.
  *
- * If most leases are overdue together, the network is the likely cause, and they get some more
- * time.
+ * If most leases are overdue together, the network is the likely cause, so they get extra time.
  */
 export class LeaseExpiry {
   private readonly all = new Set<Liveness>()
@@ -78,7 +71,7 @@ export class LeaseExpiry {
     return this.all.size >= MANY_LEASES && this.overdue * 2 > this.all.size
   }
 
-  /** A majority has accepted a heartbeat of this keeper. */
+  /** Call this when a majority has accepted a heartbeat of this keeper. */
   onOwnHeartbeat(nowMs: number): void {
     if (!this.hasRecentHeartbeat(nowMs))
       for (const liveness of this.all) this.restart(liveness, nowMs)
@@ -89,15 +82,12 @@ export class LeaseExpiry {
     return nowMs - this.ownHeartbeatMs <= OWN_HEARTBEAT_LATE_MS
   }
 
-  /** The session's heartbeat could not be read or written. */
+  /** Call this when the session's heartbeat could not be read or written. */
   onFailedRead(liveness: Liveness, nowMs: number): void {
     this.restart(liveness, nowMs)
   }
 
-  /**
-   * A read of the session's heartbeat has returned this stamp.
-   * @returns whether the session is over.
-   */
+  /** Records the stamp that a read of the heartbeat found. Returns whether the session is over. */
   onRead(liveness: Liveness, stamp: string, beganMs: number, nowMs: number): boolean {
     if (stamp !== liveness.stamp) {
       liveness.stamp = stamp
@@ -110,10 +100,7 @@ export class LeaseExpiry {
     return silentMs >= this.limitMs(liveness) && this.hasRecentHeartbeat(nowMs)
   }
 
-  /**
-   * When the heartbeat should be read again. Sessions get the same times, so that reads share
-   * messages.
-   */
+  /** Returns when to read the heartbeat next. Times are aligned, so that reads share messages. */
   nextReadMs(liveness: Liveness, nowMs: number): number {
     const { min, max } = READ_EVERY_MS
     const everyMs = Math.min(max, Math.max(min, liveness.ttlMs / 5))

@@ -7,7 +7,7 @@ import { type LeaseUser, parseLeaseName } from './lease-checks'
 
 const METHODS = ['lease-take', 'lease-write', 'lease-release'] as const
 
-/** A call that consists of several atomic operations. */
+/** A lease call that needs several atomic operations, and so runs in the home datacenters. */
 export interface HomeCall {
   readonly method: (typeof METHODS)[number]
   readonly params: unknown
@@ -21,7 +21,7 @@ interface Forwarded extends Omit<HomeCall, 'user'> {
   readonly permissions: PermissionList | null
 }
 
-/** Whether this node lies in the home of a key. Without datacenters every node does. */
+/** Whether this node is in a home datacenter of the key. Always true without datacenters. */
 export function isAtHome(view: ClusterView, key: Buffer): boolean {
   if (!view.hasDatacenters) return true
   const { scheme } = view.rowOf(partitionOfKey(key, view.table.partitionBits))
@@ -29,8 +29,9 @@ export function isAtHome(view: ClusterView, key: Buffer): boolean {
 }
 
 /**
- * Sends a call to the home of its keyspace. From outside, a take would cross the long link four
- * times, and its slow rounds on the notice would lose to those of the home's own nodes.
+ * Sends a call to the home datacenters of its keyspace. From outside, taking a lease would cross
+ * the long link four times, and its slow Paxos rounds on the shared notice keys would lose to the
+ * rounds of the home's own nodes.
  *
  * Heartbeats are not forwarded. They need no round, and must not depend on a single node.
  * @param here Carries the call out on this node.
@@ -52,7 +53,7 @@ export function runAtHome(
   return forwarder
     .runNamed({ method: 'lease-at-home', params: forwarded, homeRequest, bytes: 0 }, runHere)
     .catch((error: CassioError) => {
-      // Only this node has the login, which words the refusal and writes it to the audit log.
+      // Only this node has the login, which builds the error and writes the audit record.
       throw error.code === 'CASSIO_FORBIDDEN' && !isHere
         ? user.refuse(parseLeaseName(params))
         : error

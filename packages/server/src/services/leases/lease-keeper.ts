@@ -20,7 +20,7 @@ export interface LeaseKeeperPorts {
   readonly repeatedLines: RepeatedLines
 }
 
-/** A session as the keeper follows it. It has no list of keys: that is read when it is needed. */
+/** A session that the keeper tracks. Its list of keys is read only when it is needed. */
 interface TrackedSession {
   readonly name: string
   readonly fence: Moment
@@ -28,10 +28,10 @@ interface TrackedSession {
   liveness: Liveness | undefined
   /** When the keeper learnt that the session has ended or was replaced. */
   endedAtMs: number
-  /** Since when the successor of a replaced session has been able to write all of its keys. */
+  /** Since when this replaced session's keys have all been writable, for its successor. */
   writableSinceMs?: number | undefined
   isReplaced: boolean
-  /** Whether this keeper has begun a first pass over its keys, and whether it has finished one. */
+  /** `isBegun`: this keeper has started the first sweep of the keys. `isSwept`: it has finished. */
   isBegun: boolean
   isSwept: boolean
   /** When its next step is due; Infinity during a step. */
@@ -44,7 +44,7 @@ const OWN_HEARTBEAT_MS = 1_000
 const POLL_MS = 2_000
 const CALL_MS = 1_500
 const RETRY_MS = 1_000
-/** At most this many heartbeats or records are read at a time, and this many sessions are swept. */
+/** How many heartbeats or records are read at a time, and how many sessions are swept. */
 const READS_AT_A_TIME = 256
 const SWEEPS_AT_A_TIME = 128
 /**
@@ -55,20 +55,20 @@ const TAKEOVER_MS = 5_000
 const IN_FLIGHT_MS = LEASE_CALL_MS_MAX + 1_000
 
 /**
- * Ends a keyspace's leases whose holders have fallen silent, and deletes their keys:
+ * Ends a keyspace's leases whose holders have fallen silent, and deletes their keys. One keeper is
+ * the leader, and another is its standby. A lease's record lists its sessions, one for each time
+ * that the lease was taken.
  *
- * 1. It writes a heartbeat of its own every second (`KeeperElection`).
- * 2. It finds new sessions (`RecordFinder`), and reads the heartbeat of each held session again and
- *    again.
+ * 1. The keeper writes a heartbeat of its own every second (`KeeperElection`).
+ * 2. It finds new sessions (`RecordFinder`), and polls the heartbeat of each held session.
  * 3. When `LeaseExpiry` says that a session is over, it marks the session as ended in the record.
  *    Nodes refuse the session's heartbeats and writes from then on.
  * 4. It deletes the keys of each session that has ended or was replaced (`FenceRules.end`).
- * 5. When no write of the session can be in flight any more, it does so again, and removes the
- *    session.
+ * 5. Once no write of the session can be in flight, it repeats step 4 and removes the session.
  *
  * Every step may be repeated, also by another keeper. The standby changes nothing.
  *
- * Rejected: to follow the heartbeats with a watch. A watch that is quiet does not show whether one
+ * Rejected: following the heartbeats with a watch. A quiet watch does not show whether one
  * partition is stuck, and while any watch exists, every write of every node is recorded.
  */
 export class LeaseKeeper {
@@ -94,14 +94,14 @@ export class LeaseKeeper {
     nodeId: string,
     private readonly ports: LeaseKeeperPorts,
   ) {
-    // A restarted node must not get its role back: only the standby knows how long holders have
-    // been silent.
+    // The id is random, so that a restarted node does not get its role back. The standby should
+    // take over, because only it knows how long holders have been silent.
     this.election = new KeeperElection(store, `${nodeId} ${ports.random.u32()}`)
     this.finder = new RecordFinder(store, this.reads, {
       names: () => this.leases.keys(),
       onRecord: (name, record) => this.follow(name, record),
     })
-    // Keepers that begin together would compete for the same role.
+    // Start at a random time: keepers that begin together would compete for the same role.
     this.timer = ports.timers.after(ports.random.unit() * OWN_HEARTBEAT_MS, () => this.tick())
   }
 
@@ -139,7 +139,7 @@ export class LeaseKeeper {
     this.reportManySilent()
   }
 
-  /** @param work Returns when it is due again. */
+  /** Runs `work` if the job is due. `work` resolves to the time at which it is due again. */
   private whenDue(job: { dueMs: number }, nowMs: number, work: () => Promise<number>): void {
     if (job.dueMs > nowMs) return
     job.dueMs = Number.POSITIVE_INFINITY
@@ -158,7 +158,7 @@ export class LeaseKeeper {
     const { election, leases } = this
     const { role } = election
     await election.heartbeat()
-    // Keepers write no notice for their own changes of records, so a new role needs a full scan.
+    // Keepers do not announce their own changes of records, so a new role needs a full scan.
     if (election.role !== role) this.finder.reset()
     if (this.isLeader && role !== 'leader') {
       const { keyspaceId } = this.store
@@ -188,9 +188,9 @@ export class LeaseKeeper {
   }
 
   /**
-   * Follows the sessions of a record, and no others of this lease.
-   * @param readFor The session for which the record was read. The finder may have shown a later
-   *   record meanwhile, so other sessions that this one lacks are kept.
+   * Tracks the sessions in a lease's record, and stops tracking its other sessions.
+   * @param readFor If set, only this session may be dropped. The record was read for it, and the
+   * finder may have reported a newer record with more sessions meanwhile.
    */
   private follow(name: string, record: LeaseRecord, readFor?: Moment): void {
     const nowMs = this.store.nowMs()
@@ -233,7 +233,7 @@ export class LeaseKeeper {
     const nowMs = this.store.nowMs()
     const takeoverEndMs = (session.writableSinceMs ?? Number.NEGATIVE_INFINITY) + TAKEOVER_MS
     const startMs = session.isSwept ? session.endedAtMs + IN_FLIGHT_MS : takeoverEndMs
-    // The standby probes too, so that a successor's time does not begin again with a new leader.
+    // The standby probes too, so that a change of leader does not restart `TAKEOVER_MS`.
     const isProbe = session.isReplaced && !session.isSwept && session.writableSinceMs === undefined
     const isDue =
       (this.isLeader || isProbe) && this.expiry.hasRecentHeartbeat(nowMs) && nowMs >= startMs
@@ -248,7 +248,7 @@ export class LeaseKeeper {
     const beganMs = store.nowMs()
     let stamp: StampText
     try {
-      // A holder's heartbeat needs the record's partition, too.
+      // Also read the record: a holder's heartbeat fails if the record's partition is down.
       if (isProbe) this.follow(name, await store.read(name, beganMs + CALL_MS), fence)
       stamp = await store[isProbe ? 'probeHeartbeat' : 'readHeartbeat'](
         name,
@@ -302,7 +302,7 @@ export class LeaseKeeper {
       isInterrupted ||= isOver()
       return isInterrupted
     }
-    // If this pass fails, the successor's writes may fail too, so its time begins again.
+    // If this pass fails, the successor's writes may fail too, so `TAKEOVER_MS` starts over.
     tracked.writableSinceMs = undefined
     if (isProbe) {
       await sweeper.probe(session, checkOver)
@@ -339,7 +339,7 @@ export class LeaseKeeper {
 /** The standby tracks the heartbeats too, so it can take over without restarting their timeouts. */
 export type KeeperRole = 'leader' | 'standby' | 'none'
 
-/** How long a role's key must stay unchanged before the standby takes it, and before others do. */
+/** How long a role's key must stay unchanged before the standby or another node takes over. */
 const TAKEOVER_AFTER_MS = { standby: 2_000, others: 4_000 }
 
 /** The key of a role, and its last change as this node has seen it. */
@@ -397,8 +397,8 @@ export class KeeperElection {
       return value === undefined || value.bytes.equals(id) || !mustWait()
     }
     if (!isHeld) {
-      // Read first: a Paxos round would compete with the role holder's heartbeats. Replicas often
-      // disagree while one of those is written.
+      // Read first: a Paxos round would compete with the role holder's heartbeats. The read often
+      // finds replicas that disagree, while such a heartbeat is being written.
       const found = await store.serial.lookUp(key, beganMs + CALL_MS)
       if (found === undefined ? mustWait() : !isFree(found)) return false
     }

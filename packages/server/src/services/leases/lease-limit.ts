@@ -3,18 +3,18 @@ import type { NodeContext } from '../keys/node-context'
 import { FULL_KEY } from './lease-record'
 import { bytesValue, type LeaseStore } from './lease-store'
 
-/** A node asks once for this many leases. That bounds the excess, and spares the others a read. */
+/** A node checks the limit only once per this many takes, which bounds both cost and excess. */
 const TAKES_PER_CHECK = 100
-/** The mark outlasts a few of the keeper's heartbeats, and a change of keepers. */
+/** How long `FULL_KEY` lives: a few of the keeper's heartbeats, and a change of keepers. */
 const MARK_MS = 5_000
 
 /**
- * Bounds the number of leases, each of which a keeper holds in memory.
+ * Bounds the number of leases, because the `LeaseKeeper` holds each in memory.
  *
- * Only the keeper knows that number. While it is at the limit, the keeper writes a key that expires
- * soon, and nodes that find this key refuse new names. The keeper learns of a lease within some
- * seconds, so the limit can be exceeded by the leases of that time. The keepers of all keyspaces on
- * a node share its memory, so their leases count together.
+ * Only the keeper knows that number. While it is at the limit, the keeper writes `FULL_KEY`, which
+ * expires soon, and nodes that find this key refuse new names. The keeper learns of a lease within
+ * some seconds, so the limit can be exceeded by the leases taken in that time. The keepers of all
+ * keyspaces on a node share its memory, so their leases count together.
  */
 export class LeaseLimit {
   private takesUntilCheck = TAKES_PER_CHECK
@@ -39,7 +39,7 @@ export class LeaseLimit {
     )
   }
 
-  /** @returns the error for a new name, if the cluster has too many. */
+  /** Returns the error for taking a new lease, if the cluster has too many. */
   async refusal(deadlineMs: number): Promise<CassioError | undefined> {
     const { keyService, settings } = this.node
     this.takesUntilCheck -= 1

@@ -26,7 +26,7 @@ interface Mark {
   readonly partition: number
 }
 
-/** A tick looks for this many marks. On a node whose cells have not changed it looks for one. */
+/** How many marks a tick looks up. If no cell has arrived since, it looks up only one. */
 const MARKS_PER_TICK = 8
 
 export function isLeaseMethod(method: string): method is LeaseMethod {
@@ -35,14 +35,14 @@ export function isLeaseMethod(method: string): method is LeaseMethod {
 
 /**
  * Loads `LeaseService` when a client calls it, or when this node's store has `IN_USE_KEY`. That key
- * is written before the first lease of a keyspace, so its replicas in the home start keepers even
- * if all nodes have restarted and no holder is left, or the home has moved. Until then the cost is
- * one lookup a second in memory for an idle node, however many keyspaces it has.
+ * is written before the first lease of a keyspace. Its replicas in the home datacenters therefore
+ * start a `LeaseKeeper` even if all nodes have restarted and no holder is left, or the home has
+ * moved. Until then an idle node pays one in-memory lookup a second, for any number of keyspaces.
  */
 export class LeaseLoader implements ReadSink {
   private service: LeaseService | undefined
   private view: ClusterView | undefined
-  /** The marks of which this node is a replica in the home, in the order of their turns. */
+  /** The marks that this node replicates in their home, in the order of their next lookup. */
   private marks: Mark[] = []
   /** How many marks have not been looked for since the cells or the map last changed. */
   private unseen = 0
@@ -68,7 +68,7 @@ export class LeaseLoader implements ReadSink {
     return this.load().sweep(params)
   }
 
-  /** Starts keepers for the marks that this node has, and closes others. Call it once a second. */
+  /** Starts keepers for the marks found, and closes obsolete keepers. Call it once a second. */
   tick(): void {
     const { node, store } = this.parts
     const { view } = node.coordinator.shared
@@ -106,7 +106,7 @@ export class LeaseLoader implements ReadSink {
     const turns = this.marks.map(({ keyspaceId }) => keyspaceId)
     const served = (view.map.keyspaces ?? []).filter(({ isDropped }) => isDropped !== true)
     this.view = view
-    // Marks keep their turns, so that frequent changes of the map starve none of them.
+    // Keep the order of the marks, so that frequent changes of the map starve none of them.
     this.marks = [0, ...served.map(({ id }) => id)]
       .flatMap((id) => ownMark(view, id) ?? [])
       .sort((a, b) => turns.indexOf(a.keyspaceId) - turns.indexOf(b.keyspaceId))

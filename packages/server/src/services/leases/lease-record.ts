@@ -10,7 +10,8 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 
-// Changes of a lease's record, whose format is in the package `protocol`. Pure.
+// Changes a lease's record, which lists its sessions: one for each time that the lease was taken.
+// The record's format is in the package `protocol`. Pure.
 
 export function keyCountOf({ keys }: LeaseSession): number {
   let count = 0
@@ -23,7 +24,7 @@ export function heldSession(record: LeaseRecord): LeaseSession | undefined {
   return last?.state === 'held' ? last : undefined
 }
 
-/** Returns the part of the id that all sessions of a lease with `retake` share. */
+/** Returns the part of a session's id that stays the same when its holder retakes the lease. */
 export function holderOf({ id }: Pick<LeaseSession, 'id'>): string {
   return id.slice(0, LEASE_HOLDER_DIGITS)
 }
@@ -49,7 +50,7 @@ export function withSession(record: LeaseRecord, session: LeaseSession): LeaseRe
   return record.map((each) => (each.fence === session.fence ? session : each))
 }
 
-/** @returns the same session if it lists all of `added` already, and no sequence is given. */
+/** Adds and forgets keys. Returns the same session object if nothing changes. */
 export function withKeys(
   session: LeaseSession,
   added: readonly Buffer[],
@@ -65,8 +66,8 @@ export function withKeys(
   return { ...session, sequence, keys: packSessionKeys([...keys.values()]) }
 }
 
-// The hidden keys of leases: `LEASE_KEY_PREFIX`, a letter, and what follows. These are the keys of
-// keyspace 0; `LeaseStore` puts them into its own.
+// The hidden keys of leases: `LEASE_KEY_PREFIX`, a letter for the kind, and the rest. These are the
+// keys in keyspace 0; `LeaseStore` adds the prefix of its keyspace.
 
 /** The key of a lease's record. With the beginning of a name, it is a prefix for scans. */
 export function recordKeyOf(name: string): Buffer {
@@ -77,10 +78,7 @@ export function nameIn(recordKey: Buffer): string {
   return withoutKeyspace(recordKey).toString('utf8', LEASE_KEY_PREFIX.length + 1)
 }
 
-/**
- * Each session has a key of its own for its heartbeats, so an earlier session cannot keep a later
- * one alive.
- */
+/** Each session has its own heartbeat key, so an old session cannot keep a new one alive. */
 export function heartbeatKeyOf(name: string, fence: Moment): Buffer {
   return keyOf(`b${fence}${name}`)
 }
@@ -89,7 +87,7 @@ export function heartbeatKeyOf(name: string, fence: Moment): Buffer {
 export const IN_USE_KEY: Buffer = keyOf('u')
 /** Exists while the cluster has as many leases as it may have. */
 export const FULL_KEY: Buffer = keyOf('f')
-/** The keepers write their own heartbeats here. */
+/** The leading `LeaseKeeper` and its standby write their own heartbeats to these two keys. */
 export const LEADER_KEY: Buffer = keyOf('k0')
 export const STANDBY_KEY: Buffer = keyOf('k1')
 

@@ -28,22 +28,22 @@ interface KeyspaceLeases {
 }
 
 /**
- * Leases on one node. It is loaded when it is first needed (`lease-loader.ts`).
+ * Leases on one node. A lease is a set of keys that live as long as their holder sends heartbeats.
+ * This service is loaded when it is first needed (`lease-loader.ts`).
  *
  * - `LeaseCalls` serves clients, and checks their permissions (`lease-checks.ts`);
- * - `runAtHome` sends their calls to the keyspace's home;
+ * - `runAtHome` sends their calls to the keyspace's home datacenters;
  * - `LeaseKeeper` ends the leases of silent holders, by the rules of `LeaseExpiry`;
- * - `KeySweeper` deletes the keys of leases that are over, by `FenceRules`, in `KeyWaves` and
- *   with the help of other nodes (`SharedSweep`);
- * - `LeaseLimit` bounds their number;
+ * - `KeySweeper` deletes the keys of ended leases, by the rules in `FenceRules`;
+ * - `LeaseLimit` bounds the number of leases;
  * - `LeaseStore` reads and changes the hidden keys (`lease-record.ts`).
  *
  * A lease lies in one keyspace with all its keys, so it needs no replica outside that keyspace's
- * home. Each keyspace therefore elects keepers of its own.
+ * home. Each keyspace therefore elects its own keepers.
  */
 export class LeaseService {
   private readonly shared: SharedParts
-  /** By their ids. */
+  /** By keyspace id. */
   private readonly keyspaces = new Map<number, KeyspaceLeases>()
   /** How many leases were ended by keepers that have been closed since. */
   private endedBefore = 0
@@ -155,7 +155,7 @@ export class LeaseService {
     return this.node.coordinator.shared.keyspaces.refusalById(id) === undefined
   }
 
-  /** While the home moves, each partition has its own. That of `IN_USE_KEY` decides. */
+  /** While the home moves, partitions have different homes. `IN_USE_KEY`'s partition decides. */
   private isAtHome(store: LeaseStore): boolean {
     const { view } = this.node
     return !view.hasDatacenters || isAtHome(view, store.whole(IN_USE_KEY))

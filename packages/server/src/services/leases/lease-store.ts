@@ -52,12 +52,12 @@ export class LeaseStore {
     readonly keyspaceId: number,
   ) {}
 
-  /** Whether cells may have an owner and a precedence. */
+  /** Whether the cluster's feature level lets a cell record that a lease owns it. */
   get hasOwners(): boolean {
     return this.node.features.has(FeatureLevel.leaseOwners)
   }
 
-  /** Puts a hidden key of `lease-record.ts` into this keyspace. */
+  /** Adds this keyspace's prefix to a hidden key from `lease-record.ts`. */
   whole(key: Buffer): Buffer {
     return inKeyspace(this.keyspaceId, key)
   }
@@ -95,7 +95,7 @@ export class LeaseStore {
 
   /**
    * Changes a record atomically. A record without sessions is deleted.
-   * @param change May be called several times, and on a record that it has changed already.
+   * @param change May be called several times, even on a record that it has already changed.
    * @returns the record afterwards.
    */
   change(
@@ -152,9 +152,10 @@ export class LeaseStore {
   }
 
   /**
-   * Notifies keepers that a record has changed. The operation is atomic, because a plain write from
-   * a slower clock would leave the stamp as it is. If a key has no majority, the next one is used.
-   * Nodes begin with different keys, because competing rounds are slow over a long link.
+   * Tells the keepers that a record has changed, by changing a notice key. The write is atomic,
+   * because a plain write from a slower clock would leave the stamp as it is. If a key has no
+   * majority, the next key is used. Nodes begin with different keys, because competing Paxos rounds
+   * are slow over a long link.
    */
   async notify(deadlineMs: number): Promise<void> {
     const operation = () => ({ next: bytesValue(NOTHING), result: null })
@@ -219,12 +220,12 @@ export function bytesValue(bytes: Buffer): StoredValue {
 }
 
 export interface RecordFollower {
-  /** The names of the leases that it follows. */
+  /** The names of the leases that the follower tracks. */
   names(): Iterable<string>
   onRecord(name: string, record: LeaseRecord): void
 }
 
-/** The interval of scans without a notice. They find the records of calls that failed halfway. */
+/** How often to scan without a notice, to find the records of calls that failed halfway. */
 const UNPROMPTED_SCAN_MS = 60_000
 const CALL_MS = 1_500
 
@@ -264,7 +265,7 @@ export class RecordFinder {
     if (isSame && atMs - complete.atMs < UNPROMPTED_SCAN_MS) return
     // A scan without a notice is not repeated if it fails: the nodes may be overloaded.
     this.complete = isSame ? { ...complete, atMs } : undefined
-    // One replica is enough to find records if some partition has no majority: each is read again.
+    // If a partition has no majority, scan at ONE. That only finds names; records are read again.
     const quorumStamps = await this.stampsOfRecords('QUORUM').catch(() => undefined)
     await this.reread(quorumStamps ?? (await this.stampsOfRecords('ONE')))
     const isCompleteScan =

@@ -2,7 +2,7 @@ import type { DatacenterStatus } from '@cassiopeia/protocol'
 import type { Sample } from './exposition'
 import { by, counter, gauge, type Metric, type MetricSources } from './metric'
 
-/** Adds the label `datacenter` to the samples of each one. */
+/** Adds the label `datacenter` to the samples of each datacenter. */
 function byDatacenter(read: (datacenter: DatacenterStatus) => readonly Sample[]) {
   return ({ status }: MetricSources): readonly Sample[] =>
     (status.datacenters ?? []).flatMap((each) =>

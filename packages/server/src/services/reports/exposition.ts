@@ -15,7 +15,7 @@ export interface Sample {
 
 export interface TimeSample {
   readonly labels?: Labels
-  /** By the buckets of `time-buckets`. */
+  /** The count in each bucket of `time-buckets`. */
   readonly counts: Float64Array
   readonly sumMs: number
 }

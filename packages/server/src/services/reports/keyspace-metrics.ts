@@ -2,7 +2,7 @@ import type { KeyspaceInfo } from '@cassiopeia/protocol'
 import type { Sample } from './exposition'
 import { counter, gauge, type Metric, type MetricSources } from './metric'
 
-/** One sample for each keyspace with a value. Dropped ones are left out, as names may repeat. */
+/** One sample per keyspace with a value. Dropped keyspaces are omitted: names may repeat. */
 function byKeyspace(
   read: (keyspace: KeyspaceInfo, sources: MetricSources) => number | null | undefined,
 ) {
@@ -13,7 +13,7 @@ function byKeyspace(
     })
 }
 
-/** A cluster has these metrics while it has other keyspaces than the default one. */
+/** These metrics exist only while the cluster has keyspaces besides the default one. */
 export const KEYSPACE_METRICS: readonly Metric[] = [
   counter(
     'cassiopeia_keyspace_requests',

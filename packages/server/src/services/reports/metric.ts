@@ -13,7 +13,7 @@ export interface MetricSources {
   readonly store: StoreStats
   readonly memory: MemoryPlan
   readonly requests: readonly RequestSeries[]
-  /** Estimates the requests so far in the keyspace with this id. */
+  /** Estimates how many requests the keyspace with this id has had so far. */
   readonly requestsIn: (keyspaceId: number) => number
   readonly stalledRequests: number
   readonly loopDelays: TimeSample
@@ -64,16 +64,16 @@ function samplesBy(read: Reading): Metric['read'] {
 export interface LeaseCounts {
   readonly taken: number
   readonly released: number
-  /** Leases that this node's keeper has ended. */
+  /** Leases that this node has ended because their holder was silent. */
   readonly silent: number
   readonly deletedKeys: number
-  /** The leases of the keyspaces whose leading keeper is on this node. */
+  /** The leases of the keyspaces whose leading `LeaseKeeper` is on this node. */
   readonly kept: { readonly held: number; readonly overdue: number } | undefined
 }
 
 /** Counts of a node's work with a bucket for files since it started. */
 export interface BucketCounts {
-  /** Moved to the bucket, and back to the replicas. */
+  /** Bytes moved to the bucket. `backBytes` were moved back to the replicas. */
   readonly outBytes: number
   readonly backBytes: number
   readonly readBytes: number

@@ -5,7 +5,6 @@ import { by, counter, gauge, type Metric, type MetricSources } from './metric'
 
 const LIMIT_LABELS = { connections: 'connections', requestsPerSecond: 'requests_per_second' }
 
-/** One sample for each limit that a user has. */
 function byLimit(
   { quotas = [] }: MetricSources,
   read: (usage: QuotaUsage, name: LimitName) => number,

@@ -166,7 +166,7 @@ export class NodeReports {
     return this.status()
   }
 
-  /** The status, without asking other nodes. Members whose links rest have no load in it. */
+  /** The status, without asking other nodes. It has no load for members whose links are idle. */
   status(): NodeStatus {
     const { time, clients, move } = this.parts
     const { load, uptimeMs } = this
@@ -286,7 +286,6 @@ export class NodeReports {
     })
   }
 
-  /** See `PartitionWatch.statesByDatacenter`. */
   partitionsByDatacenter(): ReadonlyMap<string, PartitionStates> {
     const { view } = this.parts.membership
     return view === undefined ? new Map() : this.partitions.statesByDatacenter(view)

@@ -23,7 +23,6 @@ import type { Hints } from '../../replication/hints/hints'
 import type { RepairService } from '../../replication/repair/repair-service'
 import type { Mover } from '../../replication/streaming/mover'
 
-/** The parts of a node from which its status is computed. */
 export interface StatusSources {
   readonly settings: NodeSettings
   readonly identity: NodeIdentity
@@ -75,7 +74,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
   }
 }
 
-/** Members move files in turns, so the latest count is the one that holds. */
+/** Members take turns at moving files, so the most recent progress report is the valid one. */
 function filesStatus(setting: FilesSetting, members: readonly MemberStatus[]): FilesStatus {
   const counts = members.flatMap(({ load }) => load?.files?.progress ?? [])
   const [progress] = counts.sort((a, b) => b.atMs - a.atMs)

@@ -16,25 +16,27 @@ import { HomeChanges } from './home-changes'
 import type { NodeView, SqlRequest } from './node-view'
 
 /**
- * The option `after` outside the home. A view takes its freshness as proof that it has a write. But
- * a local view is fresh without the writes that have not reached its datacenter. So, for each write:
+ * Implements the SQL option `after`, which makes a query see earlier writes, outside the home
+ * datacenters. A view (a node's SQLite copy of the tables) normally takes its freshness as proof
+ * that it has a write. But a local view counts as fresh even without the writes that have not
+ * reached its datacenter. So, for each write that `after` names by a token:
  *
- * 1. If the view's stamps or marks prove it, nothing crosses the link.
- * 2. Otherwise its keys are *fetched*. They are read in the home at LOCAL_QUORUM, which stores them
- *    in this datacenter. Then the view reads them, because a watch does not report an old change
- *    that a round has written again.
- * 3. If its token lists no keys, all keys are fetched of which the home has a version that the view
- *    lacks (`home-changes`). A view forgets deleted rows, so it lacks all old tombstones. A version
- *    that this datacenter has already is therefore not read in the home.
+ * 1. If the view can prove that it has the write, nothing crosses the link to the home.
+ * 2. Otherwise the write's keys are *fetched*. They are read in the home at LOCAL_QUORUM, which
+ *    stores them in this datacenter. Then the view rereads them, because a watch does not report an
+ *    old change that a Paxos round has written again.
+ * 3. If the token lists no keys, all keys are fetched of which the home has a version that the view
+ *    lacks (`home-changes`). A view forgets deleted rows, so it lacks all old tombstones. To save
+ *    reads, a version that this datacenter already has is not read in the home.
  *
- * So the write is in this datacenter's replicas, and later queries see it too: without `after`,
- * during a cut, and in a new view.
+ * Afterwards the write is in this datacenter's replicas, so later queries see it too: without
+ * `after`, while the link is cut, and in a new view.
  *
- * Rejected: to answer from a view that follows the home. The next query would not have the write.
+ * Rejected: answering from a view that follows the home. The next query would not see the write.
  */
 
 const READS_IN_FLIGHT_MAX = 64
-/** The time limit of each step of case 3, which goes on when the request has timed out. */
+/** The time limit of each step of case 3, which continues after the request has timed out. */
 const STEP_MS = 10_000
 /** The home's changes are followed for this long after the last request that has needed them. */
 const IDLE_MS = 600_000
@@ -43,7 +45,6 @@ export function hasAfter(params: unknown): boolean {
   return (params as SqlTerms | null | undefined)?.after !== undefined
 }
 
-/** See the top of this file. */
 export class AwaitedWrites {
   private home: HomeChanges | undefined
   private homeUsedMs = 0
@@ -68,8 +69,8 @@ export class AwaitedWrites {
     const unproven = await findUnproven()
     const keys: Buffer[] = [...new KeySet(unproven.flat())].map((name) => Buffer.from(name))
     const hasUnlisted = unproven.some(isUnlisted)
-    // Without the home this read fails early, so the SDK has time to ask a node that has the write.
-    // Otherwise a recent write usually arrives meanwhile.
+    // Reading the schema key fails early if the home is unreachable, so the SDK has time to ask
+    // another node. If the home is reachable, a recent write usually arrives during that read.
     if (hasUnlisted) keys.push(SQL_SCHEMA_KEY)
     await this.fetch(keys, () => deadlineMs)
     if (hasUnlisted && (await findUnproven()).some(isUnlisted)) await this.fetchAll(deadlineMs)
@@ -98,7 +99,7 @@ export class AwaitedWrites {
       const advice = 'It keeps looking: try again, or allow more time.'
       throw new CassioError('CASSIO_TIMEOUT', message, { advice })
     }
-    // The view may still hold back rows that it did not lack.
+    // An empty `reread` waits until the view shows the rows that it has but still holds back.
     await this.askView('reread', { keys: [] }, deadlineMs)
   }
 

@@ -14,7 +14,7 @@ type FeedEvent = SqlChangesAnswer['events'][number]
 
 const FEEDS_MAX = 20_000
 const WAIT_MS_MAX = 10_000
-/** A feed ends when its client has not asked for this long. */
+/** A feed ends when its client has not polled for this long. */
 const SILENCE_MS_MAX = 15_000
 const ANSWER_BYTES = 1024 * 1024
 
@@ -41,7 +41,7 @@ class Feed {
   }
 }
 
-/** The subscriptions of the SDK. `sql-wire.ts` of packages/protocol describes the calls. */
+/** Serves the SDK's SQL subscriptions by long polling. See `sql-wire.ts` of packages/protocol. */
 export class SqlFeeds {
   private readonly feeds = new Map<string, Feed>()
 
@@ -122,7 +122,7 @@ export class SqlFeeds {
     return feed
   }
 
-  /** Each connection has a login of its own, so no other can use the feed. */
+  /** Each connection has its own `Login` object, so no other connection can use the feed. */
   private find(id: string | undefined, login: Login): Feed {
     const feed = this.feeds.get(id ?? '')
     if (feed?.login !== login) throw unknownFeed()

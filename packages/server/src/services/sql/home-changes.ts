@@ -19,11 +19,11 @@ const WAIT_MS = 1_000
 const BACKLOG_BYTES_MAX = 1024 * 1024
 
 /**
- * Passes on the home's version of every key of SQL: first by a scan, then by a watch. After a gap
- * it scans again. It keeps nothing of the keys, and continues where it was after a failure.
+ * Reports the version that the home datacenters have of every SQL key: first by a scan, then by a
+ * watch. After a gap in the watch it scans again. It stores no keys, and resumes after a failure.
  *
- * The scan includes tombstones and expired cells. A datacenter that lacks a row's delete may still
- * get the row, from a hint.
+ * The scan includes tombstones and expired cells, because a datacenter that lacks a row's delete
+ * may still get the row from a hint.
  */
 export class HomeChanges {
   private watcher: Watcher | undefined
@@ -31,7 +31,7 @@ export class HomeChanges {
   private cursor: ScanCursor | undefined
   /** The changes that were taken from the watcher, and not passed on yet. */
   private taken: Buffer[] = []
-  /** Resolves when all rounds so far have ended. */
+  /** Resolves when all rounds so far have ended. A round is one catch-up with the home. */
   private ended: Promise<void> = Promise.resolve()
   /** The round that has not begun yet. */
   private next: Promise<void> | undefined
@@ -58,7 +58,7 @@ export class HomeChanges {
     return this.next
   }
 
-  /** Call it every few seconds, so that changes between requests cause no gap. */
+  /** Call this every few seconds, so that the watch does not overflow between requests. */
   keepUp(): void {
     const { watcher } = this
     if (watcher === undefined || watcher.isClosed) return
@@ -107,7 +107,7 @@ export class HomeChanges {
 
   private async scanPage(cursor: ScanCursor): Promise<void> {
     const { node } = this
-    // A page without values has the ballots of atomic cells, and not the stamps of their changes.
+    // Read the values too: a keys-only page has an atomic cell's ballot, not its change's stamp.
     const options = { level: 'QUORUM', keysOnly: false, packed: true, withDead: true }
     const params = { ...cursor, ...options, prefix: SQL_KEY_PREFIX, limit: PAGE_CELLS }
     const deadlineMs = node.transport.time.refresh() + PAGE_MS

@@ -69,20 +69,17 @@ interface Followed {
 /** The limit for requests that wait for the thread. */
 const REQUESTS_MAX = 4_096
 const STREAMS_MAX = 50_000
-/**
- * The thread reports a timeout with its cause. The node's own timer waits this long for that
- * report.
- */
+/** The node waits this long past a deadline, for the thread to report the timeout's cause. */
 const GRACE_MS = 200
-/** A thread is stuck if it stays busy this long after all deadlines. A new index may need that. */
+/** A thread busy this long past all deadlines is stuck. Building an index may take a while. */
 const STUCK_MS = 30_000
 /** A thread that has not ended this long after `close` is ended by force. */
 const CLOSE_MS = 1_000
 
 /**
- * A view on its thread, from the node's side. The node answers each request by its deadline, even
- * if the thread is busy. A write that has been answered can no longer commit, so `applied: 'none'`
- * is certain.
+ * The node's side of a view, the SQLite copy of all SQL tables that runs on a worker thread. The
+ * node answers each request by its deadline, even if the thread is busy. A write that has been
+ * answered can no longer commit, so `applied: 'none'` is certain.
  */
 export class NodeView {
   /** Resolves when the thread has ended. */
@@ -146,7 +143,7 @@ export class NodeView {
   }
 
   /**
-   * Subscribes. The subscription follows the caller's permissions, and ends without them.
+   * Subscribes. The subscription ends if the caller loses the permissions that it needs.
    * @returns undefined if there is nothing to resume. @throws CassioError.
    */
   async follow(
@@ -181,8 +178,8 @@ export class NodeView {
   }
 
   /**
-   * Call it every few seconds. It closes the view if its thread is stuck. The view stops the
-   * statements of users by itself, but not the CHECKs and indexes of the rows that it loads.
+   * Closes the view if its thread is stuck. Call this every few seconds. The view can interrupt
+   * users' statements itself, but not the CHECKs and index updates for the rows that it loads.
    */
   checkThread(): void {
     const nowMs = this.node.nowMs()
@@ -195,12 +192,11 @@ export class NodeView {
     }
   }
 
-  /** Ends all subscriptions. */
   endStreams(error: CassioError): void {
     for (const id of [...this.followed.keys()]) this.end(id, error)
   }
 
-  /** Ends the thread, and fails all that waits. May be called twice. */
+  /** Ends the thread, and fails all requests and subscriptions. May be called twice. */
   close(error: CassioError): Promise<void> {
     if (this.error === undefined) {
       this.deliver([{ type: 'close' }])
@@ -303,7 +299,7 @@ export class NodeView {
       this.end(id, late())
       return
     }
-    // The request stays, so that the view can still delete the rows of dropped tables.
+    // Keep the request pending, so that the view can still delete the rows of dropped tables.
     const message = 'the change of the schema has not ended in time; the node continues with it'
     const advice = 'Wait, then look at the schema: cassio sql'
     request.reject(new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', advice }))

@@ -8,8 +8,8 @@ import {
 import type { Login } from '../../cluster/access/login'
 
 /**
- * Permissions in SQL. The view shows a table only to a caller that may read all of its keys. The
- * node checks each row that is changed, by the caller's login at the time of the commit.
+ * Permissions in SQL. A caller sees a table only if it may read all of the table's keys. Each
+ * changed row is checked against the caller's login at the time of the commit.
  */
 
 const SLASH = 0x2f
@@ -50,7 +50,7 @@ export function checkReads(login: Login, what: string, params: unknown): void {
 }
 
 /**
- * A new schema is tried on the rows, so its plan counts as a read of them in the audit log.
+ * Planning a new schema tries it on the rows, so the audit log records a read of them.
  * @throws as `Login.checkKey`.
  */
 export function checkSchemaChange(login: Login, what: string): void {
@@ -59,8 +59,9 @@ export function checkSchemaChange(login: Login, what: string): void {
 }
 
 /**
- * The keys for UNIQUE and AUTOINCREMENT, `sql/TABLE/@…`, need no grant of their own after a row of
- * their table. The view derives them from the rows, and a grant for some rows would not cover them.
+ * Checks each key that a commit writes. The keys for UNIQUE and AUTOINCREMENT, `sql/TABLE/@…`, need
+ * no grant if a row of their table was checked before. The view derives them from the rows, and a
+ * grant for some rows would not cover them.
  * @throws as `Login.checkKey`.
  */
 export function checkCommit(login: Login, what: string, { writes }: TransactionParams): void {

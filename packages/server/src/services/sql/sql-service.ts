@@ -32,18 +32,21 @@ const REQUEST_METHODS = {
 } as const
 
 /**
- * SQL on a node, for the SDK and for HTTP. It opens a view when one is needed.
+ * SQL on a node, for the SDK and for HTTP. Statements run on a view: a SQLite copy of all tables
+ * that a watch keeps current. The service opens a view when one is needed.
  *
  * - `thread/` runs the engine of packages/sql on a thread, and encodes its results there.
  * - `node-view` is the node's side of that thread: requests, deadlines and subscriptions.
  *   `store-calls` reads and writes keys for it.
  * - `sql-access` checks permissions.
- * - `awaited-writes` and `home-changes` keep the promise of `after` outside the home.
- * - `feeds` carries events to the SDK, and `unsent` limits what clients leave unread.
+ * - `awaited-writes` and `home-changes` make queries with `after` see those writes outside the
+ *   home.
+ * - `feeds` carries events to the SDK, and `unsent-output` limits what clients leave unread.
  *
- * Outside the home, a node with a LOCAL level answers queries from a view of its own datacenter.
- * Writes get a second view, which follows the home: a unique index relies on every writer having
- * seen the home's schema within a lease, and a local view looks fresh even while it is cut off.
+ * Outside the home datacenters, a node with a LOCAL level answers queries from a view of its own
+ * datacenter. Writes get a second view, which follows the home. That is because a unique index
+ * relies on every writer having seen the home's schema within a lease period, and a local view
+ * looks fresh even while it is cut off.
  */
 export class SqlService {
   writesInFlight = 0
@@ -101,7 +104,7 @@ export class SqlService {
     const isWrite = method === 'write' || method === 'applySchema'
     if (method === 'planSchema' || method === 'applySchema') checkSchemaChange(login, what)
     else checkReads(login, what, params)
-    // The SDK names each earlier write to a node only once, and that may be in a write.
+    // Do this for writes too: the SDK names each earlier write to a node only once, in any call.
     const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
     const level = local && ConsistencyLevel.LOCAL_QUORUM
     if (!isWrite) return (await this.open(level).ask(method, local ?? request)).answer
@@ -116,7 +119,6 @@ export class SqlService {
     }
   }
 
-  /** @see NodeView.follow */
   async follow(
     method: SubscribeMethod,
     request: SqlRequest,
@@ -129,7 +131,7 @@ export class SqlService {
     return this.open(level).follow(method, local ?? request, listener)
   }
 
-  /** Makes a queue that counts against the node's limit. The caller must empty it in the end. */
+  /** Returns a queue that counts against the node's limit. The caller must finally empty it. */
   unsent<Item>(): UnsentOutput<Item> {
     return new UnsentOutput(this.total)
   }
@@ -156,7 +158,7 @@ export class SqlService {
     return isOutside ? watchLevelFor(node.keyspace.level) : ConsistencyLevel.QUORUM
   }
 
-  /** Whether the request awaits writes that a current view for queries may still lack. */
+  /** Whether the request's `after` may name writes that even a fresh local view lacks. */
   private mayLack({ params }: SqlRequest): boolean {
     return hasAfter(params) && this.node.epoch > 0 && this.readLevel !== ConsistencyLevel.QUORUM
   }
@@ -168,7 +170,7 @@ export class SqlService {
     return Math.max(0, ...followed.map(({ staleMs }) => staleMs))
   }
 
-  /** Clients expect a node's queries to show its writes. The write stands even if this fails. */
+  /** Waits until the local view has a write, as clients expect. The write stands if this fails. */
   private async untilQueriesSee(seen: string | undefined, request: SqlRequest): Promise<void> {
     const local = this.views.get(ConsistencyLevel.LOCAL_QUORUM)
     if (seen === undefined || local === undefined) return
@@ -182,7 +184,7 @@ export class SqlService {
     if (node.epoch === 0) throw node.notFormed()
     const level = given ?? this.readLevel
     this.checkTimer ??= node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
-    // The view drops expired rows by this node's clock.
+    // Refuse if the clock is in doubt, because the view drops expired rows by this node's clock.
     const { servingRefusal } = node.coordinator.shared.stamper
     if (servingRefusal !== undefined) throw servingRefusal
     let view = views.get(level)

@@ -88,5 +88,5 @@ export class StoreCalls {
   }
 }
 
-/** A scan or read of a node ends by itself within seconds. */
+/** A node's scans and reads time out within seconds, so they need no abort. */
 const NEVER_ABORTED = new AbortController().signal

@@ -3,7 +3,7 @@ import type { Encoded } from './thread/messages'
 
 /** The limit for one client's unread output, not counting the largest of its events. */
 const BACKLOG_BYTES_MAX = 16 * 1024 * 1024
-/** What an event takes besides its bytes. */
+/** The memory overhead of an event, besides its bytes. */
 const EVENT_BYTES = 200
 
 /** Counts what waits in all `UnsentOutput` queues of a node. */
@@ -37,7 +37,7 @@ export class UnsentOutput<Item> {
     return undefined
   }
 
-  /** The oldest items: at least one, and more up to this size. They count until `drop`. */
+  /** Returns the oldest items up to this size, but at least one. They count until `drop`. */
   peek(bytesMax: number): Item[] {
     const taken: Item[] = []
     let sum = 0

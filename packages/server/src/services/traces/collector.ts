@@ -4,16 +4,16 @@ import { TRACE_TIMEOUT_MS_MAX, type TraceOptions } from '../../base/common/trace
 import { VERSION } from '../../base/common/version'
 import { askedPauseMs, type PartialSuccess, partialSuccessIn } from './otlp-answer'
 
-/** OpenTelemetry's default for one export. */
+/** OpenTelemetry's default timeout for one export. */
 const TIMEOUT_MS = 10_000
 const ANSWER_BYTES_MAX = 64 * 1024
-/** Renewed certificates are used after this time, like the node's own. */
+/** How often the certificate files are reread, so that renewed certificates are used. */
 const READ_FILES_MS = 60_000
 /** The statuses after which OTLP allows another attempt. */
 const RETRYABLE: ReadonlySet<number> = new Set([429, 502, 503, 504])
 
 export interface ExportFailure {
-  /** A status, a code, or what is wrong with a file. An answer's text may repeat secrets. */
+  /** A status, a code, or a file's fault. Never the answer's text, which may echo secrets. */
   readonly reason: string
   readonly isRetryable: boolean
   /** The pause that the collector has asked for; 0 if none. */
@@ -88,9 +88,9 @@ export class Collector {
   }
 
   /**
-   * Reads the certificates if they are due. A failure is repeated with the next attempt, because a
-   * renewal may have replaced only one of the files so far.
-   * @returns what is wrong with them; undefined if they can be used.
+   * Rereads the certificate files if that is due. After a failure the next export reads them again,
+   * because a renewal may have replaced only one of the files so far.
+   * @returns what is wrong with the files; undefined if they can be used.
    */
   private async readFiles(files: TlsFiles): Promise<string | undefined> {
     const { clock, network } = this.ports

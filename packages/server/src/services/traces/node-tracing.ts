@@ -30,13 +30,13 @@ import { SpanExporter } from './span-exporter'
 import { keysIn, TRACED_REQUESTS, TracedLink } from './traced-link'
 
 /**
- * The traces of a node that has a collector. `base/telemetry/tracing.ts` explains the hooks.
+ * Records and exports a node's traces. `base/telemetry/tracing.ts` explains the hooks.
  *
- * - `traced-link` begins the spans of requests that arrive, and this class those of requests to
- *   other nodes. `open-requests` ends both kinds when their answers pass.
- * - `span` has the spans, and limits how many begin.
- * - `span-exporter` decides when they are sent, in the form of `otlp-json`. `collector` sends them,
- *   and `otlp-answer` reads its answers.
+ * - `traced-link` begins the spans of incoming requests, and this class those of requests to other
+ *   nodes. `open-requests` ends both kinds when it sees their answers.
+ * - `span` defines the spans, and limits their rate.
+ * - `span-exporter` decides when spans are sent, and `otlp-json` encodes them. `collector` sends
+ *   them, and `otlp-answer` reads the collector's answers.
  *
  * A node begins no trace itself: its callers decide which requests are sampled.
  */
@@ -169,7 +169,7 @@ export class NodeTracing implements Tracing {
     return this.exporter.close()
   }
 
-  /** A step carries its span, even after the round. A forwarded call has keys that do. */
+  /** Finds a call's parent span: attached to a Paxos step, or to a forwarded call's first key. */
   private parentOf(params: unknown): NodeSpan | undefined {
     if (typeof params !== 'object' || params === null) return undefined
     const own = this.source.carried.get(params)

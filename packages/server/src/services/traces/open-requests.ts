@@ -11,11 +11,11 @@ import {
 } from '@cassiopeia/protocol'
 import type { NodeSpan } from './span'
 
-/** The most spans of a node that wait for answers. Further ones are dropped. */
+/** Limits a node's spans that wait for answers. Further spans are dropped. */
 export const OPEN_SPANS_MAX = 4_000
 /** An answer may follow a request's deadline by this much, as that of an overdue write does. */
 const GRACE_MS = 2_000
-/** The longest time limit of a request. Callers may send any deadline. */
+/** Caps how long a span waits for its answer, because callers may send any deadline. */
 const REQUEST_MS_MAX = 600_000
 const SWEEP_INTERVAL_MS = 1_000
 
@@ -35,7 +35,7 @@ interface OpenRequest {
   readonly untilMs: number
 }
 
-/** The id of a WRITE or READ among the calls of its connection, whose ids have 32 bits. */
+/** Returns the id of a WRITE or READ, above the 32-bit ids of the connection's other calls. */
 export function replicaId(sequence: number): number {
   return 2 ** 32 + sequence
 }
@@ -88,7 +88,7 @@ export class OpenRequests {
       const id = replicaId(readUint32(buffer, from + ReplicaAnswer.sequence))
       const code = buffer[from + ReplicaAnswer.outcome]!
       const outcome = OUTCOMES.get(code) ?? 'unknown'
-      // A promise only turns the write into an atomic operation.
+      // 'promised' is no failure: it only turns the write into an atomic operation.
       const isFailure = isRefusal(code) && code !== ReplicaOutcome.promised
       for (const span of this.take(connection, id)) {
         span.end({ 'cassiopeia.outcome': outcome, ...(isFailure && { 'error.type': outcome }) })

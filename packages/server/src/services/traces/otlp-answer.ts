@@ -5,10 +5,10 @@ import type { HttpClientResponse } from '@cassiopeia/env'
  * @see https://opentelemetry.io/docs/specs/otlp/#otlphttp-response
  */
 
-/** A longer `Retry-After` is more likely a mistake than a wish, and would silence the node. */
+/** Caps `Retry-After`. A longer pause is probably a mistake, and would silence the node. */
 export const ASKED_PAUSE_MS_MAX = 3_600_000
 const MESSAGE_LENGTH_MAX = 300
-/** Shorter words of headers, such as `v1`, would hide parts of every message. */
+/** Shorter words of secrets, such as `v1`, are not redacted: they occur in every message. */
 const SECRET_LENGTH_MIN = 4
 
 export interface PartialSuccess {
@@ -17,7 +17,7 @@ export interface PartialSuccess {
   readonly message: string
 }
 
-/** @param secrets Texts whose words the message must not repeat. */
+/** @param secrets Texts whose words are redacted from the message. */
 export function partialSuccessIn(body: Buffer, secrets: readonly string[]): PartialSuccess {
   try {
     const { rejectedSpans, errorMessage } = JSON.parse(body.toString()).partialSuccess
@@ -50,7 +50,7 @@ export function askedPauseMs(headers: HttpClientResponse['headers'], wallMs: num
   return ms > 0 ? Math.min(ms, ASKED_PAUSE_MS_MAX) : 0
 }
 
-/** NaN unless the text is a date of HTTP. Its oldest form names no zone, and also means GMT. */
+/** Parses an HTTP date, or returns NaN. The oldest form names no zone, but also means GMT. */
 function timeOf(text = ''): number {
   if (!/^[A-Z][a-z]{2,8},? .* \d\d:\d\d:\d\d /.test(text)) return Number.NaN
   // biome-ignore lint/style/noRestrictedGlobals: parses a text, and reads no clock

@@ -5,7 +5,7 @@ const STATUS_ERROR = 2
 
 /**
  * Returns the body of a request that exports spans. In OTLP's JSON, ids are hexadecimal, enums are
- * numbers, and integers of 64 bits are texts.
+ * numbers, and 64-bit integers are strings.
  * @see https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding
  */
 export function encodeSpans(resource: SpanAttributes, spans: readonly NodeSpan[]): Buffer {

@@ -9,7 +9,7 @@ import { type NodeSpan, SPANS_PER_SECOND_MAX, type SpanSink } from './span'
 
 /** The time between the beginnings of two exports. */
 const INTERVAL_MS = 1_000
-/** The most spans that wait, including those being sent. Later ones are dropped. */
+/** Limits the queued spans, including those being sent. Further spans are dropped. */
 export const QUEUED_SPANS_MAX = 4_000
 /** A batch is dropped after this many failed exports. The pauses between them double. */
 const ATTEMPTS_MAX = 5
@@ -18,8 +18,8 @@ const PAUSE_MS_MAX = 30_000
 const FLUSH_MS_MAX = 1_000
 
 /**
- * Sends ended spans to a collector: one request at a time, and at most one a second. No request of
- * a client ever waits for it.
+ * Sends ended spans to a collector, one request at a time and at most one a second. Clients'
+ * requests never wait for an export.
  */
 export class SpanExporter implements SpanSink {
   private readonly queue: NodeSpan[] = []
@@ -27,11 +27,11 @@ export class SpanExporter implements SpanSink {
   private readonly aborter = new AbortController()
   private timer: Timer | undefined
   private sending: Promise<void> | undefined
-  /** How often the oldest spans have failed. */
+  /** How often the export of the oldest spans has failed. */
   private attempts = 0
   /** When the pause after the last failure ends, by the monotonic clock. */
   private pauseEndMs = 0
-  /** When the part of it ends that the collector has asked for. Even a node that stops keeps it. */
+  /** When the pause that the collector asked for ends. Even a stopping node respects it. */
   private askedEndMs = 0
   private closing: Promise<void> | undefined
 
@@ -124,7 +124,7 @@ export class SpanExporter implements SpanSink {
     const { clock, random } = this.ports
     this.lines.warn('traces cannot be exported', { collector: this.collector.origin, reason })
     this.attempts += 1
-    // Nodes that have failed together must not come back together, also after the same Retry-After.
+    // Add jitter, even to Retry-After, so that nodes that failed together do not retry together.
     const unit = random.unit()
     const ownMs = jitteredBackoffMs(this.attempts, INTERVAL_MS, PAUSE_MS_MAX, unit)
     this.askedEndMs = clock.monotonicMs() + askedMs

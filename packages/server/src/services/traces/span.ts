@@ -5,10 +5,10 @@ import type { Span, SpanAttributes } from '../../base/telemetry/tracing'
 
 /** A node begins at most this many spans in a second, and exports at most as many. */
 export const SPANS_PER_SECOND_MAX = 1_000
-/** New requests leave this many spans to those that have begun, so that traces stay whole. */
+/** This much of the rate is reserved for child spans, so that begun traces stay complete. */
 const RESERVED_SPANS = 100
 
-/** The numbers of OTLP. */
+/** The values that OTLP defines. */
 export const SpanKind = Object.freeze({ internal: 1, server: 2, client: 3 })
 export type SpanKind = (typeof SpanKind)[keyof typeof SpanKind]
 
@@ -19,7 +19,7 @@ export interface SpanSink {
 
 /** Begins the spans of a node, as long as its rate allows. */
 export class SpanSource {
-  /** The span that each key, or each call to a peer, belongs to. */
+  /** The span that each key's buffer, or each peer call's parameters, belongs to. */
   readonly carried = new WeakMap<object, NodeSpan>()
   private tokens = SPANS_PER_SECOND_MAX
   private filledMs: number
@@ -62,8 +62,8 @@ export class SpanSource {
   }
 
   /**
-   * The wall clock has whole milliseconds, and most spans are shorter. Each reading bounds the
-   * offset from both sides, so the estimate converges, and follows when the clock is set.
+   * Estimates `offsetMs` to below a millisecond, since most spans are shorter than the wall clock's
+   * resolution. Each reading bounds the offset from both sides, so it converges and follows jumps.
    */
   private readOffsetMs(): number {
     const beforeMs = this.clock.monotonicMs()
@@ -88,7 +88,7 @@ export class NodeSpan implements Span {
   /** By the monotonic clock. */
   beganMs: number
   endedMs: number | undefined
-  /** The span of another request, which has the children of a step that both have shared. */
+  /** If several requests share a step, the other request's span that has the step's children. */
   link: TraceContext | undefined
 
   constructor(
@@ -97,7 +97,7 @@ export class NodeSpan implements Span {
     readonly kind: SpanKind,
     readonly parent: TraceContext,
     readonly spanId: string,
-    /** Turns this span's times into those of the wall clock. */
+    /** Added to this span's monotonic times to get wall clock times. */
     readonly offsetMs: number,
   ) {
     this.traceId = parent.traceId

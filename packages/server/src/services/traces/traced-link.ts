@@ -22,7 +22,7 @@ interface RequestLayout {
   readonly id: number
   readonly deadline: number
   readonly level?: number
-  /** The size of its header. */
+  /** The size of the message's header. */
   readonly rest: number
 }
 
@@ -40,10 +40,10 @@ export const TRACED_REQUESTS: ReadonlyMap<number, RequestLayout> = new Map<numbe
 ])
 
 /**
- * Stands between an accepted connection and its session, and passes on everything but TRACE.
+ * Sits between an accepted connection and its session, and passes on everything but TRACE.
  *
- * A TRACE counts only for the next other message, and only if that has its id. So nothing is kept
- * for requests that never come, and a lost frame cannot give a request another one's trace.
+ * A TRACE message applies only to the next other message, and only if their ids match. So nothing
+ * is kept for requests that never come, and a lost frame cannot give a request the wrong trace.
  */
 export class TracedLink implements LinkOwner, LinkTraces {
   private parents: TraceContext[] = []
@@ -85,7 +85,7 @@ export class TracedLink implements LinkOwner, LinkTraces {
   onCall(id: number, method: string, params: unknown): void {
     const spans = this.open.get(this, id)
     if (spans === undefined) return
-    // An unknown method is a caller's own text.
+    // An unknown method's name is arbitrary text from the caller, so it must not name a span.
     if (Object.hasOwn(CALL_NEEDS, method)) for (const span of spans) span.name = method
     for (const key of keysIn(params)) spans[0]!.carry(key)
   }

@@ -1,9 +1,9 @@
 /**
- * Some changes between releases have no field of their own in HELLO or WELCOME. Each function here
- * asks for such a change, by a field that came with the same release.
+ * Some features have no flag of their own in the handshake (HELLO and WELCOME). Each function here
+ * detects such a feature by an unrelated flag that came with the same release.
  */
 
-/** Earlier replicas may forget at a restart the ballot that they promised with a lock. */
+/** Older replicas may forget, at a restart, the Paxos promise that came with a key's lock. */
 export function keepsPromiseOfLock(peer: { readonly takesDifferences: boolean }): boolean {
   return peer.takesDifferences
 }

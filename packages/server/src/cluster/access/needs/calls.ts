@@ -2,8 +2,8 @@ import type { ControlMethod } from '@cassiopeia/protocol'
 import type { Need } from './need'
 
 /**
- * The requests of the native protocol: GET, PUT and the control calls. Those with 'peer' are served
- * only to nodes, which prove the secret.
+ * The permission that each request of the native protocol needs. Calls marked 'peer' are served
+ * only to other nodes, which prove the secret.
  */
 export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | 'peer'>> = {
   get: 'read',
@@ -13,10 +13,10 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   explain: 'read',
   items: 'read',
   'collection-read': 'read',
-  // Its command 'get' needs only 'read'. Others may answer with the value that they found. A
-  // command on a collection needs what it needs from a Redis client.
+  // Commands may return the value that they found, hence 'update'. The command 'get' needs only
+  // 'read', and a command on a collection needs the same as from a Redis client.
   serial: 'update',
-  // Keys that it only reads need 'read', keys that it only writes need 'write'.
+  // Checked by key: keys that are read need 'read', and keys that are written need 'write'.
   transaction: 'update',
   scan: 'read',
   'scan-by-key': 'read',
@@ -40,11 +40,11 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // These two need 'update' for the key sql/.schema.
   'sql-plan-schema': 'login',
   'sql-apply-schema': 'login',
-  // To move the stamps ahead, it needs root.
+  // Moving the node's stamp clock ahead needs 'root'.
   'pass-time': 'login',
   map: 'login',
   whoami: 'login',
-  // Tokens of others need 'users'.
+  // A token for another user needs 'users'.
   token: 'login',
   status: 'metrics',
   traffic: 'metrics',
@@ -52,7 +52,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // To see the progress of these two needs only 'metrics'.
   repair: 'members',
   members: 'members',
-  // The list needs only 'login'.
+  // Listing keyspaces needs only 'login'.
   keyspaces: 'members',
   'log-level': 'members',
   profile: 'members',

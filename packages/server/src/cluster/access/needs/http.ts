@@ -1,8 +1,8 @@
 import type { Need } from './need'
 
 /**
- * The routes of HTTP. HEAD needs the same as GET. A need for keys is checked against the key at the
- * end of the path; routes without one check the keys that their requests name.
+ * The permission that each HTTP route needs; HEAD needs the same as GET. Permissions for keys are
+ * checked against the key at the end of the path, or else against the keys that the request names.
  */
 export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /live': 'anyone',
@@ -31,7 +31,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/browse': 'read',
   'GET /v1/usage': 'read',
   'GET /v1/watch': 'read',
-  // It leaves out the leases that have a name or a key which the caller may not write.
+  // Leases are left out if the caller may not write their name or one of their keys.
   'GET /v1/leases': 'login',
   // Lines that set or delete need 'write' instead.
   'POST /v1/batch': 'read',
@@ -43,10 +43,10 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/subscriptions/{id}': 'read',
   'POST /v1/updates/{table}': 'read',
   'GET /v1/schema': 'read',
-  // The key is sql/.schema.
+  // Checked against the key sql/.schema.
   'PUT /v1/schema': 'update',
 
-  // It is computed from the map that every client gets.
+  // The placement is computed from the cluster map, which every client gets anyway.
   'GET /v1/placement': 'login',
   'GET /v1/status': 'metrics',
   'GET /v1/members': 'metrics',
@@ -88,7 +88,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'POST /v1/uploads/{key}': 'write-files',
   'DELETE /v1/uploads/{key}': 'write-files',
 
-  // The routes of Cask.
+  // The routes for compatibility with the Cask file store.
   'POST /': 'write-files',
   'POST /local/': 'write-files',
   'GET /file/{key}': 'read-files',
@@ -98,7 +98,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /status/': 'metrics',
 }
 
-/** A route without a row is for the root user alone. */
+/** A route that is not in the table is for the root user alone. */
 export function needOfRoute(name: string): Need {
   return ROUTE_NEEDS[name] ?? 'root'
 }

@@ -1,6 +1,6 @@
 import { type Ability, isPrivilege, type Permissions } from '@cassiopeia/protocol'
 
-/** The permission that a command, route, call or verb needs. This folder has the table. */
+/** The permission that a request needs. This folder has one table of needs for each interface. */
 export type Need =
   /** No login is needed. */
   | 'anyone'
@@ -9,19 +9,19 @@ export type Need =
   | KeyNeed
   /** A grant for the channel that the request names. */
   | 'channel'
-  /** A grant without a prefix. */
+  /** A grant that is not limited to a prefix. */
   | 'read-all'
   | 'write-all'
   | Ability
-  /** The secret. */
+  /** Only the root user, whose password is the cluster's secret. */
   | 'root'
 
-/** A grant for each key that the request names. 'update' is to read and to write it. */
+/** A grant for each key that the request names. 'update' means both 'read' and 'write'. */
 export type KeyNeed = 'read' | 'write' | 'update'
 
 /**
- * Whether a need that names no key or channel is met. A need for keys or channels counts as met
- * until their names are known.
+ * Whether the permissions meet a need. A need for keys or channels counts as met here, because it
+ * is checked later, when their names are known.
  */
 export function isMet(need: Need, permissions: Permissions): boolean {
   switch (need) {

@@ -8,8 +8,8 @@ const COPY: RedisNeed = ['read', 'write']
 const STORE: RedisNeed = ['write', 'read']
 
 /**
- * The commands of the Redis protocol. The row of a command with subcommands is for its HELP. Only
- * the root user may run a command that has no row.
+ * The permission that each Redis command needs. For a command with subcommands, the bare name
+ * stands for its HELP. Only the root user may run a command that is not listed.
  *
  * A command that changes a key and returns something of its value needs 'update'. Some do so only
  * with an option, such as SET with GET: `redis/required-permissions.ts` knows these options.
@@ -31,7 +31,7 @@ export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   'client|info': 'login',
   'client|setinfo': 'login',
   'client|setname': 'login',
-  // Without 'users', it shows only the connections of the caller's user.
+  // Without 'users', the list has only the connections of the caller's user.
   'client|list': 'login',
 
   // The node.
@@ -43,9 +43,9 @@ export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   'command|list': 'login',
   config: 'login',
   'config|get': 'login',
-  // It changes the keyspace notifications of all clients.
+  // CONFIG SET changes the keyspace notifications of all clients.
   'config|set': 'members',
-  // Clients send it when they connect. Counts and sizes need 'metrics'.
+  // Clients send INFO when they connect. The counts and sizes in it need 'metrics'.
   info: 'login',
   slowlog: 'login',
   'slowlog|get': 'metrics',

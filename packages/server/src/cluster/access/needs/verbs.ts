@@ -1,8 +1,8 @@
 import type { Need } from './need'
 
 /**
- * The commands of `cassio` and the words of its shell. Nodes enforce these needs through the calls
- * that each one makes. Those with 'anyone' ask no node.
+ * The permission that each command of `cassio` and of its shell needs. Nodes enforce these needs
+ * through the calls that each command makes. Commands marked 'anyone' contact no node.
  */
 export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   set: 'write',
@@ -18,22 +18,22 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   scan: 'read',
   items: 'read',
   watch: 'read',
-  // It needs this on each table. Changed rows, and sql/.schema with --schema, need 'update'.
+  // 'read' for each table. Changed rows need 'update', as does sql/.schema with --schema.
   sql: 'read',
   // With --prefix it needs 'read' for all keys with that prefix.
   export: 'read-all',
   // With --verify it needs 'read' instead.
   import: 'write',
   backup: 'backup',
-  // It reads only the bucket.
+  // This command reads only the bucket.
   backups: 'anyone',
-  // With --prefix it needs 'update' for those keys, and with --to nothing. Users need 'root'.
+  // With --prefix it needs 'update' for those keys, with --to nothing, and for users 'root'.
   restore: 'write-all',
   put: 'write-files',
   fetch: 'read-files',
   // With --delete or --load it needs 'write-files'.
   files: 'read-files',
-  // It needs this for all keys with the prefix.
+  // Needs 'update' for all keys with the prefix.
   'delete-prefix': 'update',
   'delete-all': 'write-all',
   lock: 'update',
@@ -45,17 +45,17 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   event: 'update',
   barrier: 'update',
   workers: 'update',
-  // It leaves out the leases that have a name or a key which the user may not write.
+  // Leases are left out if the user may not write their name or one of their keys.
   leases: 'login',
-  // With --probe it also needs 'write', for its verdicts.
+  // With --probe it also needs 'write', to store the results of its probes.
   render: 'read',
   where: 'login',
   explain: 'read',
   status: 'metrics',
   'hot-keys': 'metrics',
-  // The list needs only 'metrics'.
+  // Listing the members needs only 'metrics'.
   members: 'members',
-  // To show or use one needs only 'login'.
+  // Showing or using a keyspace needs only 'login'.
   keyspace: 'members',
   keyspaces: 'login',
   repair: 'members',
@@ -78,7 +78,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'users refusals': 'users',
   grant: 'users',
   revoke: 'users',
-  // Tokens of others need 'users'. Without --user it computes a token from the secret.
+  // Another user's token needs 'users'. Without --user the token is computed from the secret.
   token: 'login',
   'token narrow': 'anyone',
   'token show': 'anyone',
@@ -100,7 +100,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cluster add': 'root',
   'cluster remove': 'root',
   'cluster status': 'metrics',
-  // It sends signals to processes.
+  // This command only sends signals to processes.
   'cluster stop': 'anyone',
   // It also needs 'metrics'.
   scaler: 'members',
@@ -110,7 +110,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   hosts: 'read',
   // It writes its host and services, and reads services/, hosts/ and the prefixes of --mirror.
   agent: 'write',
-  // It asks the agent.
+  // This command asks the agent, not a node.
   'agent status': 'anyone',
   shell: 'login',
   consistency: 'anyone',

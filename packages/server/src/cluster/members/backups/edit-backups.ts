@@ -11,9 +11,9 @@ import {
 /**
  * Applies the reports of backups and restores to their part of the cluster map. Pure.
  *
- * A report may arrive twice, or after a later one. So the time of the latest point never falls, a
- * run begins only after the run that it has seen, and an ended restore stays ended. Only a time in
- * the future is replaced by an earlier one, since a wrong clock has given it.
+ * A report may arrive twice, or out of order. So the time of the latest backup never falls, a run
+ * of a restore begins only if it names the previous run, and an ended restore stays ended. The
+ * exception is a time in the future: it came from a wrong clock, so an earlier time replaces it.
  */
 
 /** The clocks of a cluster differ by less than this, unless one is wrong. */
@@ -67,7 +67,7 @@ export function withBackupReport(
           ...(gaps && { gaps: { keyspaces: gaps.keyspaces, files: gaps.files } }),
         }
       : (known ?? { to })),
-    // A runner that starts again and again must not put off the alarm each time.
+    // Keeps the first `scheduledAtMs`, or a backup job in a crash loop would put off the alarm.
     ...(everyMs !== undefined && { everyMs, scheduledAtMs: past(known?.scheduledAtMs) ?? nowMs }),
   }
   const others = known ? repositories : [...withSpace(repositories), record]
@@ -127,7 +127,7 @@ function checkIsKnown(repositories: readonly RepositoryRecord[], to: string): vo
   throw new CassioError('CASSIO_REFUSED', message, { advice })
 }
 
-/** Changes the record of one repository, or without an address those of all. */
+/** Changes the record of the repository `to`, or all records if `to` is undefined. */
 function edited(
   before: ClusterBackups,
   to: string | undefined,
@@ -150,7 +150,7 @@ function withSpace(repositories: readonly RepositoryRecord[]): readonly Reposito
   throw new CassioError('CASSIO_REFUSED', message, { advice })
 }
 
-/** Checks the result and not the report, so that no map can get a record that it cannot read. */
+/** Validates the result and not the report, so that no unreadable record can get into the map. */
 function checked(before: ClusterBackups, changes: Partial<ClusterBackups>): ClusterBackups {
   const after = { ...before, ...changes }
   if (!isClusterBackups(after)) throw malformed()

@@ -9,15 +9,16 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * The holds on tombstones in the cluster map. Pure.
+ * Edits the holds in the cluster map. A hold keeps nodes from purging recent tombstones, so that
+ * the next incremental backup finds the deletes. Pure.
  *
  *   begin ──▶ held ── lapse, loss, low disk ──▶ ended ── a day ──▶ removed
  *
- * Only a change of the map ends a hold, never a node's own clock. So a node whose map has the hold
- * with its first epoch has kept its tombstones all the time.
+ * Only a change of the map ends a hold, never a node's own clock. So if a node's map still has the
+ * hold with its original epoch, the node has kept the tombstones without interruption.
  */
 
-/** A hold lapses this long after the last point that is known to be saved. */
+/** A hold lapses this long after the last backup that is known to be saved. */
 export const HOLD_LAPSE_MS = 24 * 3_600_000
 /** The most holds in the map. Further repositories get only full backups. */
 export const HOLDS_MAX = 8
@@ -55,7 +56,7 @@ export function editHolds(
   return { backups }
 }
 
-/** Ends all holds, because an increment cannot say which cells were lost. */
+/** Ends all holds after a data loss, because an incremental backup cannot record lost cells. */
 export function endHoldsAfterLoss(map: MapWithHolds): Pick<MapChange, 'backups'> | undefined {
   return editHolds(map, { action: 'end', reason: 'loss' }, 0)
 }
@@ -81,7 +82,7 @@ function edited(holds: Holds, edit: HoldEdit, epoch: number, nowMs: number): Hol
   }
 }
 
-/** An end that is days away was set by a clock that was ahead. */
+/** A hold that ends days from now was set by a clock that was ahead, and counts as lapsed. */
 function hasLapsed({ untilMs }: TombstoneHold, nowMs: number): boolean {
   return untilMs <= nowMs || untilMs > nowMs + 2 * HOLD_LAPSE_MS
 }

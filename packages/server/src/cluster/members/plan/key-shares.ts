@@ -1,13 +1,13 @@
 import { type ClusterMap, keyspaceNumber } from '@cassiopeia/protocol'
 import { replicationsOf } from './replications'
 
-/** A number of partitions for each keyspace that has any, by the keyspace's number. */
+/** Maps a keyspace's number to a count of its partitions. Keyspaces with none are left out. */
 export type KeyShares = ReadonlyMap<number, number>
 
 /**
  * Describes the keys in some partitions, as in 'all keys of keyspace ledger and 20% of the keys of
- * keyspaces default, shop'. Partitions stand for keys only within one keyspace: every keyspace has
- * the same number of them, whatever its size. Pure.
+ * keyspaces default, shop'. Percentages are per keyspace, because every keyspace has the same
+ * number of partitions, whatever its size. Pure.
  */
 export function describeKeyShares(map: ClusterMap, shares: KeyShares): string {
   const percentOf = (partitions: number) => (100 * partitions) / 2 ** map.partitionBits

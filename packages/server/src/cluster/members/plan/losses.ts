@@ -5,7 +5,7 @@ import { describeKeyShares, type KeyShares } from './key-shares'
 import { datacentersBySeat, datacentersOf, sharingIn } from './replications'
 
 export interface LossFacts {
-  /** Ids of members that are about to be removed although they are dead. */
+  /** Ids of the dead members that the change is about to remove. */
   readonly dead: ReadonlySet<string>
   /** Whether the node with this seat answers. */
   isLive(seat: number): boolean
@@ -19,7 +19,7 @@ export interface Losses {
   readonly stale: KeyShares
   /** The number of partitions for each count of remaining replicas, as in '1 of 3 replicas'. */
   readonly groups: ReadonlyMap<string, number>
-  /** Seats whose replicas are missing. */
+  /** The seats (member numbers) of the nodes whose replicas are missing. */
   readonly missing: ReadonlySet<number>
 }
 
@@ -40,7 +40,7 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
   for (const [partition, row] of allRows(map)) {
     const { holders } = row
     if (!holders.some((seat) => isGone[seat])) continue
-    // A silent node may come back. But a change that removes other holders must not rely on that.
+    // A silent node may come back, but a change that removes other replicas must not rely on it.
     const mustAnswer = holders.some((seat) => isDead[seat])
     const isLeft = (seat: number) => !isGone[seat] && (!mustAnswer || isLive(seat))
     const left = holders.filter(isLeft).length
@@ -55,8 +55,8 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
 }
 
 /**
- * Whether the home has lost a majority, or another datacentre that counts: that one may have been
- * alone with its latest writes at LOCAL_QUORUM.
+ * Whether a partition has lost a majority in its home datacenters, or in any other datacenter with
+ * replicas. The latter may have had the only copies of its latest LOCAL_QUORUM writes.
  */
 export function hasLostQuorum(
   row: ReplicaRow,
@@ -112,7 +112,7 @@ export function acceptLossCommand(map: ClusterMap): string {
   return `cassio members --rf ${factor} --accept-loss`
 }
 
-/** The command that gives up these datacentres. It names a new home if none would be left. */
+/** The command that gives up these datacenters, with `--home` if no home datacenter is left. */
 export function lostCommand(map: ClusterMap, lost: readonly string[]): string {
   const isLeft = ({ datacenter }: { readonly datacenter: string }) => !lost.includes(datacenter)
   const kept = map.scheme!.filter(isLeft)

@@ -10,21 +10,20 @@ import {
 import { factorIn, replicasOf, type Sharing, sharingIn } from './replications'
 
 /**
- * A keyspace records the replicas that `--lost` takes from it, so that it gets them back. Pure.
+ * Records the replicas that a keyspace loses by `--lost`, so that it gets them back. Pure.
  *
- * 1. `--lost` records the keyspace's factor in each datacenter that it gives up.
+ * 1. `--lost` records the keyspace's replication factor in each datacenter that it gives up.
  * 2. A change that adds nodes to such a datacenter restores the factor, as far as there are nodes.
- *    The home stays where it is, and the record ends once the factor is whole.
- * 3. The keyspace's own `--rf` ends the record of each datacenter that it names. A single number
- *    names those in which the keyspace has replicas.
+ *    The home datacenters stay the same. The record is deleted once the full factor is restored.
+ * 3. `--rf` on the keyspace itself deletes the record of each datacenter that it names. A single
+ *    number names all datacenters in which the keyspace has replicas.
  *
- * Rejected: giving a returning datacenter to all keyspaces, as the first scheme does. That would
- * copy data to a site from which an operator has kept it.
+ * Rejected: giving every keyspace replicas in a returning datacenter, as the cluster's first `--rf`
+ * by datacenter does. That would copy data to a site from which an operator has kept it.
  */
 
 type LostReplicas = NonNullable<Keyspace['lostReplicas']>
 
-/** Whether `--lost` makes records in this cluster. */
 export function recordsLostReplicas(map: ClusterMap): boolean {
   return featureLevelOf(map) >= FeatureLevel.lostReplicas
 }
@@ -74,7 +73,6 @@ export function withoutRecordsOf(
   return withRecords(keyspace, left)
 }
 
-/** The keyspace with exactly these records. */
 export function withRecords(keyspace: Keyspace, lostReplicas: LostReplicas = []): Keyspace {
   const { lostReplicas: _, ...rest } = keyspace
   return lostReplicas.length === 0 ? rest : { ...rest, lostReplicas }

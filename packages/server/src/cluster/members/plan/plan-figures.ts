@@ -69,11 +69,14 @@ export function planFigures(
 interface Counted {
   readonly keyspace: Replication
   readonly moves: Moves
-  /** How many replicas would have to move at least. */
+  /** A lower bound on the number of replicas that must move. */
   readonly least: number
 }
 
-/** Keyspaces at rest that have the same replicas before and after are counted only once. */
+/**
+ * Counts the moves of each keyspace. Unless data is moving already, keyspaces that have the same
+ * replication before and after the change share one count.
+ */
 function countKeyspaces(map: ClusterMap, target: TargetPlacement): Counted[] {
   const goal = new GoalRows(target, map.seats)
   const known = new Map<string, Omit<Counted, 'keyspace'>>()
@@ -148,7 +151,7 @@ function noMoves({ seats }: ClusterMap): Moves {
   return { held: counts(), incoming: counts(), outgoing: counts(), remote: counts() }
 }
 
-/** Counts the partitions of one keyspace, which begin at `first`. */
+/** Counts the moves of one keyspace, whose partitions begin at `first`. */
 function countMoves(map: ClusterMap, present: Holdings, goal: GoalRows, first: number): Moves {
   const moves = noMoves(map)
   const sites = map.seats.map((id) => map.members.find((each) => each.id === id)?.datacenter)
@@ -162,7 +165,7 @@ function countMoves(map: ClusterMap, present: Holdings, goal: GoalRows, first: n
     for (const seat of wanted) {
       if (holders.includes(seat)) continue
       moves.incoming[seat]! += 1
-      // The first copy in a datacentre is the source of its others.
+      // Only the first copy crosses datacenters. It is the source for the others there.
       if (!holders.some((each) => sites[each] === sites[seat])) moves.remote[seat]! += 1
       holders.push(seat)
     }

@@ -13,9 +13,7 @@ type Check = (value: unknown) => boolean
 const isText: Check = (value) => typeof value === 'string'
 const isNumber: Check = (value) => typeof value === 'number'
 
-/**
- * The type of each field of a requested change. `planChange` checks whether the change is possible.
- */
+/** The type of each field of a requested change. `planChange` checks whether it is possible. */
 const PARTS: Readonly<Record<keyof MembersRequest, Check>> = {
   add: arrayOf(isText),
   drain: arrayOf(isText),
@@ -37,10 +35,7 @@ const PARTS: Readonly<Record<keyof MembersRequest, Check>> = {
   acceptLoss: (value) => typeof value === 'boolean',
 }
 
-/**
- * Checks the fields of a requested change. @throws CassioError CASSIO_INVALID naming the wrong
- * field.
- */
+/** Checks the types of a requested change. @throws CassioError CASSIO_INVALID. */
 export function parseRequest(value: unknown): MembersRequest {
   if (!isObject(value)) throw invalidChange('it is not an object')
   for (const [name, part] of Object.entries(value)) {
@@ -68,7 +63,7 @@ export function namesDatacenter(map: ClusterMap, requested: MembersRequest, name
   return !map.members.some(({ id }) => id.startsWith(name.toLowerCase()))
 }
 
-/** @throws CassioError CASSIO_REFUSED with the right names, unless the datacentre is known. */
+/** @throws CassioError CASSIO_REFUSED if the datacenter is unknown; it lists the known ones. */
 export function checkDatacenter(map: ClusterMap, name: string): void {
   const known = knownDatacenters(map)
   if (known.includes(name)) return
@@ -78,7 +73,7 @@ export function checkDatacenter(map: ClusterMap, name: string): void {
   )
 }
 
-/** After `--recover`, a scheme may name a datacentre that has no member. */
+/** Includes datacenters that have only a placement table: `--recover` may leave no member. */
 function knownDatacenters(map: ClusterMap): string[] {
   return datacentersOf([...map.members, ...(map.tables ?? [])])
 }
@@ -104,13 +99,13 @@ export interface PlanFacts {
   load(id: string): { readonly cellBytes: number; readonly freeBytes?: number } | undefined
   /** The rate at which a node may receive data. */
   readonly bytesPerSecondMax: number
-  /** The rate at which it may receive data from other datacentres. */
+  /** The rate at which a node may receive data from other datacenters. */
   readonly remoteBytesPerSecondMax?: number
   /** The sizes of the keyspaces by their ids. Without them, all count as equally large. */
   readonly keyspaceBytes?: ReadonlyMap<number, number> | undefined
   /** The usual round trip from one datacentre to another; undefined if it was not measured. */
   roundTripMs?(from: string, to: string): number | undefined
-  /** The time since anything arrived from a datacentre; undefined if no node remembers. */
+  /** The time since a heartbeat came from a datacenter; undefined if no node remembers one. */
   silentMs?(datacenter: string): number | undefined
 }
 
@@ -162,7 +157,7 @@ export function findMember(
   throw refuse(`${subject} ${why}. Members: ${listOf(map.members)}${others}`)
 }
 
-/** Lists addresses, the first 20 of them. */
+/** Lists the addresses of the first `LISTED_MAX` members. */
 export function listOf(members: readonly ClusterMember[], withIds = false): string {
   const names = members
     .slice(0, LISTED_MAX)

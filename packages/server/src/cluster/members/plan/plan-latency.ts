@@ -22,15 +22,15 @@ const LEVELS = [
   'ALL',
 ] as const
 
-/** Without a scheme, rows differ in their datacentres. The mean of this many is used. */
+/** Replicas may lie in different datacenters for each partition, so this many are averaged. */
 const SAMPLED_ROWS = 32
 /** A level is listed if its time grows by this factor, and by at least this much. */
 const SLOWER_BY = 1.25
 const SLOWER_MIN_MS = 2
 
 /**
- * The levels of keyspace 0 that a change makes slower, for clients in each datacentre. A request
- * takes as long as the round trip to the farthest replica that its quorum needs. Pure.
+ * Estimates which consistency levels a change slows down in the default keyspace, for clients in
+ * each datacenter. A request takes the round trip to the farthest replica that it needs. Pure.
  */
 export function slowerLevels(
   map: ClusterMap,

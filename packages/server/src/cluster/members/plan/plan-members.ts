@@ -11,7 +11,7 @@ import {
 } from './plan-input'
 import { placedIds } from './plan-tables'
 
-/** `--rf` and `--place` must be able to name it, so it has none of their separators. */
+/** A name of a datacenter or rack. It must not contain the separators of `--rf` and `--place`. */
 const PLACE_NAME = /^[^\s,=/]{1,64}$/
 
 export interface PlannedMembers {
@@ -61,7 +61,7 @@ export function plannedMembers(
     names.flatMap((name) => {
       if (!namesDatacenter(map, requested, name)) return [name]
       const all = map.members.filter(({ datacenter }) => datacenter === name)
-      // If it applies to none, the first one gives the reason.
+      // If the option applies to no member, the first member is used to produce the error.
       return (all.some(applies) ? all.filter(applies) : [all[0]!]).map(({ id }) => id)
     })
 
@@ -171,10 +171,7 @@ function hasData(member: ClusterMember): boolean {
   return !isJoined(member)
 }
 
-/**
- * Whether another node has joined at this member's address since. Then an answer from there comes
- * from the new node.
- */
+/** Whether another node has since joined at this member's address, and answers there instead. */
 function isSucceeded(map: ClusterMap, { id, address }: ClusterMember): boolean {
   const seat = map.seats.indexOf(id)
   return map.members.some(

@@ -12,7 +12,7 @@ import { recordsLostReplicas } from './lost-replicas'
 import type { Replicas } from './plan-schemes'
 import { datacentersOf } from './replications'
 
-/** Says how a change affects the keyspaces other than 0, or that it leaves them out. Pure. */
+/** Returns notes on how a change affects, or leaves out, the non-default keyspaces. Pure. */
 export function keyspaceNotes(map: ClusterMap, goal: Replicas, { gone }: Losses): string[] {
   const { scheme = [], keyspaces = [] } = goal
   const added = datacentersOf(scheme).filter((name) => !hasReplicas(map.scheme, name))

@@ -10,14 +10,14 @@ import { datacentersBySeat, datacentersOf } from './replications'
 
 export interface PlanProgress {
   /**
-   * How many replicas the current change moves in all, and how many have arrived. A new scheme for
-   * a partition counts as one more.
+   * How many replicas the current change moves in all, and how many have arrived. A change of a
+   * partition's scheme (its replicas per datacenter) counts as one more.
    */
   readonly total: number
   readonly done: number
   /** By seat: how many replicas the node still has to receive. */
   readonly waiting: ReadonlyMap<number, number>
-  /** Absent without a scheme. */
+  /** Absent unless replicas are set by datacenter. */
   readonly steps?: readonly MoveStep[]
 }
 
@@ -25,7 +25,7 @@ const STEPS: readonly MoveStep['step'][] = ['fill', 'prove', 'count', 'home', 'r
 
 /**
  * Counts how many replicas have moved since the last change of members. For a new map it looks only
- * at the rows that have changed.
+ * at the partitions that have changed.
  */
 export class PlanProgressCount {
   private map: ClusterMap | undefined
@@ -35,7 +35,7 @@ export class PlanProgressCount {
   private left = 0
   private waiting: number[] = []
   private sites: readonly string[] = []
-  /** By datacentre, in the order of `STEPS`: numbers of partitions. Empty without a scheme. */
+  /** For each datacenter, how many partitions are at each of `STEPS`. */
   private steps = new Map<string, number[]>()
 
   of(map: ClusterMap): PlanProgress {
@@ -105,7 +105,7 @@ function distance(row: ReplicaRow, goal: ReplicaRow): number {
   return Math.max(comes.length, goes.length) + (isSameScheme(row.scheme, goal.scheme) ? 0 : 1)
 }
 
-/** The next thing that a row must do in a datacentre; undefined if it is done there. */
+/** The next step of a partition in one datacenter; undefined if it is done there. */
 function stepOf(
   { holders, scheme, move }: ReplicaRow,
   goal: ReplicaRow,
@@ -120,7 +120,7 @@ function stepOf(
     return 'home'
   if (without(holders, goal.holders).some(isHere)) return 'remove'
   if (wanted === undefined || present !== undefined) return undefined
-  // Without a scheme, the holders are the home already.
+  // Before the first scheme, all replicas act as the home, so a new home needs no step.
   if (scheme === undefined && wanted.isHome) return undefined
   return move?.stage === 'joining' && partIn(move.scheme) !== undefined ? 'count' : 'prove'
 }

@@ -21,8 +21,8 @@ import {
 } from './replications'
 
 /**
- * @param earlier The present target, and any other that the cluster has had. A cluster that has too
- * few nodes already may change as long as it gets no worse than one of them.
+ * @param earlier The present target placement, then any earlier ones. A cluster that already has
+ *   too few nodes may change, as long as it gets no worse than one of them.
  * @throws CassioError CASSIO_REFUSED when a keyspace would have fewer nodes than replicas.
  */
 export function refuseTooFew(goal: Sharing, earlier: readonly Sharing[]): void {
@@ -55,7 +55,7 @@ function describeTooFew(keyspace: Replication, site: Site, left: number): string
   return `${subject} needs ${needs}, ${left} would be left: add nodes, or ${first}`
 }
 
-/** The replicas of a row are the bits of a number, also while old and new ones exist together. */
+/** Sets of replicas are bit masks, which must fit the old and the new replicas during a move. */
 function refuseTooMany(keyspace: Replication, present: Sharing): void {
   const { id, replicationFactor, scheme } = keyspace
   const isFactor = Number.isInteger(replicationFactor) && replicationFactor > 0
@@ -76,8 +76,8 @@ function refuseTooMany(keyspace: Replication, present: Sharing): void {
 }
 
 /**
- * @throws CassioError CASSIO_REFUSED if a new datacentre is added without a factor. With a scheme,
- * its nodes would get no data. Without one, they would get a part of each quorum.
+ * @throws CassioError CASSIO_REFUSED if a new datacenter is added without a replication factor.
+ * With replicas by datacenter its nodes would get no data; otherwise quorums would span the sites.
  */
 export function refuseIdleNodes(map: ClusterMap, goal: Sharing, requested: MembersRequest): void {
   const { factors = {}, add = [] } = requested
@@ -131,7 +131,7 @@ export function refuseLoss(map: ClusterMap, losses: Losses, silences: readonly s
 }
 
 /**
- * @param present The change that is under way. A new change may be meant to relieve a full node. So
+ * @param present The change that is under way. A new change may be meant to relieve a full node, so
  * it is accepted if it sends that node no more data than `present` does.
  * @throws CassioError CASSIO_REFUSED when a node would receive more than its disk has space for.
  */

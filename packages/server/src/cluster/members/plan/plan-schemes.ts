@@ -12,15 +12,15 @@ import { recordsLostReplicas, withLossRecorded } from './lost-replicas'
 import { checkDatacenter, refuse } from './plan-input'
 import { datacentersOf, type Replication, replicasOf, type Sharing } from './replications'
 
-/** The factors and schemes of all keyspaces. */
+/** The replication factors and schemes (replicas per datacenter) of all keyspaces. */
 export type Replicas = Omit<Sharing, 'members'>
 
 export type SchemeRequest = Pick<MembersRequest, 'factors' | 'home'>
 
 /**
- * The factors and schemes after a change of members. `--rf` and `--home` change keyspace 0. Other
- * keyspaces change only with the cluster's first scheme, and when a datacentre is lost.
- * `withReplicasBack` changes them when it returns.
+ * Returns the factors and schemes after a change of members. `--rf` and `--home` change the default
+ * keyspace. Other keyspaces change only with the cluster's first scheme, and when a datacenter is
+ * lost. `withReplicasBack` changes them when that datacenter returns.
  *
  * @throws CassioError CASSIO_REFUSED if the request is impossible.
  */
@@ -90,8 +90,8 @@ export function changedScheme(
 }
 
 /**
- * The scheme that the first `--rf` by datacentre starts from. If all data is in one datacentre,
- * that keeps its factor and is the home. Otherwise nothing can be assumed.
+ * The scheme that the first `--rf` by datacenter starts from. If all data is in one datacenter,
+ * that datacenter keeps the factor and is the home. Otherwise the request must name all of them.
  */
 function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
   const holding = holdingDatacenters(map.members)
@@ -107,10 +107,10 @@ function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
 }
 
 /**
- * The first scheme of another keyspace than 0. It has used all members so far, so it gets the
- * datacentres and the home of keyspace 0. If it had the same factor, it gets the same factors.
- * Otherwise it keeps its own: in a datacentre that held all data, and elsewhere up to that of
- * keyspace 0.
+ * The first scheme of a non-default keyspace. It has used all members so far, so it gets the
+ * datacenters and the home of the default keyspace (`first`), and also the factors if both had the
+ * same factor. Otherwise it keeps its own factor, capped at the default keyspace's factor in each
+ * datacenter except one that held all data.
  */
 function followedScheme(map: ClusterMap, { replicationFactor }: Keyspace, first: Scheme): Scheme {
   if (replicationFactor === map.replicationFactor) return first
@@ -123,9 +123,9 @@ function followedScheme(map: ClusterMap, { replicationFactor }: Keyspace, first:
 }
 
 /**
- * A keyspace's scheme without lost datacentres. If its home was lost, it moves to that of keyspace
- * 0, or else to the datacentre with most replicas. A keyspace that has lost all its replicas starts
- * again in the home of keyspace 0.
+ * A keyspace's scheme without the lost datacenters. If its home was lost, the new home is that of
+ * the default keyspace (`first`), or else the datacenter with most replicas. A keyspace that has
+ * lost all its replicas starts again in the home of the default keyspace.
  */
 function without(lost: readonly string[], keyspace: Keyspace, first: Scheme): Scheme {
   const left = keyspace.scheme!.filter(({ datacenter }) => !lost.includes(datacenter))

@@ -27,11 +27,12 @@ export interface TableOptions {
 }
 
 /**
- * The placement tables for a goal, chosen so that the least data moves. Each datacentre has its own
- * table, as wide as its largest factor. While its members stay the same, the holders of a factor
- * that is in use already stay the same too. A table that does not change keeps its buffer. Pure.
+ * Computes the placement tables for a goal, so that the least data moves. Each datacenter has one
+ * table for all keyspaces, and a keyspace with factor N uses the first N nodes of each partition.
+ * While the members stay the same, so do the replicas of every factor that is already in use. An
+ * unchanged table keeps its buffer. Pure.
  *
- * @param goal Each site in it must have a member with a share: see `refuseTooFew`.
+ * @param goal Each site in it must have a member that takes data: see `refuseTooFew`.
  */
 export function nextTables(map: ClusterMap, goal: Sharing, options: TableOptions = {}): Tables {
   const { scheme } = goal
@@ -63,8 +64,8 @@ function nextTable(map: ClusterMap, goal: Sharing, site: Site, options: TableOpt
 }
 
 /**
- * The existing keyspaces whose replicas should stay where they are when a factor is placed anew:
- * one that has the factor already, or else all that will fit into it.
+ * Returns the keyspaces whose replicas should stay in place when `factor` is placed anew: one
+ * keyspace that has this factor already, or else all whose new factor is at most `factor`.
  */
 function keyspacesToFollow(
   map: ClusterMap,
@@ -85,7 +86,7 @@ function factorsIn(target: Sharing, site: Site): number[] {
   return [...new Set(factors)].filter((factor) => factor > 0)
 }
 
-/** The encoded table of a site. Without schemes, one table serves all. */
+/** The encoded table of a site. Unless replicas are set by datacenter, there is only one. */
 export function tableIn(target: TargetPlacement, site: Site): Buffer | undefined {
   if (target.tables === undefined) return target.placement
   return target.tables.find(({ datacenter }) => datacenter === site)?.placement
@@ -116,15 +117,15 @@ export function placedIds(target: Tables): string[] {
 
 interface HoldingsOptions extends Pick<TableOptions, 'heirs'> {
   /**
-   * If a partition is being copied to one of these members, that member counts as its holder, and
-   * the leaving one does not.
+   * Ids of members that stay. A partition that is being copied to such a member counts as held by
+   * that member, and not by the one that it leaves.
    */
   readonly staying?: ReadonlySet<string>
 }
 
 /**
  * The members that hold each partition in any of these keyspaces, also during a change. Members are
- * numbered by their seats. An heir counts as the holder of the partitions that it takes over.
+ * numbered by their seats. A replacement (heir) counts as holding the partitions it takes over.
  */
 export function holdingsOf(
   map: ClusterMap,

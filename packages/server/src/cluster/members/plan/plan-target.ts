@@ -40,7 +40,7 @@ export function nextTarget(
 }
 
 /**
- * The fields of a change of the map that lead to `nextTarget`.
+ * Returns the fields of a map change that makes `nextTarget` the new target.
  * @throws CassioError as `nextTarget` does; also while a loss after `--recover` is not accepted,
  * because new tables would let the cluster continue without the lost replicas.
  */

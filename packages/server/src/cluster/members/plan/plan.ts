@@ -37,13 +37,14 @@ export interface PlannedChange {
 }
 
 /**
- * The change of the cluster map that begins a requested change of members, and an estimate of what
- * it will move. It contains only the new target: `Rebalancer` moves the rows afterwards.
+ * Plans a requested change of members: returns the change of the cluster map, and an estimate of
+ * what will move. The change only sets a new target placement; `Rebalancer` then moves the data.
  *
  * 1. `plannedMembers` applies the request to the members.
- * 2. `plannedReplicas` applies it to the factors and schemes of the keyspaces, and
- *    `withReplicasBack` restores those in a lost datacentre that returns.
- * 3. `nextTables` places the partitions, separately in each datacentre.
+ * 2. `plannedReplicas` applies it to the keyspaces' replication factors and schemes. A scheme gives
+ *    the replicas in each datacenter, and the home: the datacenters that decide on QUORUM.
+ *    `withReplicasBack` restores the factors in a lost datacenter that returns.
+ * 3. `nextTables` places the partitions, separately in each datacenter.
  * 4. `planFigures` and `slowerLevels` estimate the cost.
  *
  * @param requested May come unchecked from a client.
@@ -58,7 +59,7 @@ export function planChange(
   const { members, dead, heirs } = plannedMembers(map, parseRequest(requested), facts)
   const asked = { ...targetOf(map), members, ...plannedReplicas(map, requested) }
   if (isSameSharing(asked, map) && !namesFormerMembers(map)) throw refuse('nothing would change')
-  // A returning datacentre needs a factor for keyspace 0, whatever the other keyspaces get back.
+  // Before `withReplicasBack`, so that a returning datacenter still needs an explicit `--rf`.
   refuseIdleNodes(map, asked, requested)
   const goal = withReplicasBack(map, asked)
   refuseTooFew(goal, [map])
@@ -121,7 +122,7 @@ export function cancelChange(map: ClusterMap, isRepeat = false): MapChange | und
   return { epoch: map.epoch, ...changeTo(map, target), ...whole }
 }
 
-/** The former factors and schemes. A cluster that has got its first scheme keeps one. */
+/** The factors and schemes from before the change. Once a cluster has a scheme, it keeps one. */
 function replicasBefore(map: ClusterMap, before: TargetPlacement): Replicas {
   const holding = holdingDatacenters(
     map.members.filter(({ id }) => before.members.some((m) => m.id === id && m.phase !== 'joined')),
@@ -148,7 +149,7 @@ function asBefore(map: ClusterMap, member: ClusterMember, before: TargetPlacemen
   const { phase: _, ...rest } = member
   if (known === undefined) return { ...rest, phase: 'joined' }
   const { weight, phase, datacenter, rack } = known
-  // With a scheme, the names are permanent.
+  // Once the cluster has a scheme, the names of datacenters and racks are permanent.
   const names = map.scheme === undefined ? { datacenter, rack } : {}
   return { ...rest, ...names, weight, ...(phase === undefined ? {} : { phase }) }
 }

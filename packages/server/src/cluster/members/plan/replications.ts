@@ -9,29 +9,29 @@ import {
   type TargetPlacement,
 } from '@cassiopeia/protocol'
 
-/** A target without its tables, which follow from it. */
+/** The members and replication settings of a target, from which its placement tables follow. */
 export type Sharing = Omit<TargetPlacement, 'placement' | 'tables'>
 
-/** How many replicas one keyspace has, and where. Keyspace 0 has the id 0. */
+/** How many replicas one keyspace has, and where. The default keyspace has the id 0. */
 export type Replication = Pick<
   Keyspace,
   'name' | 'id' | 'replicationFactor' | 'scheme' | 'isDropped'
 >
 
 /**
- * The members that share one placement table: those of a datacentre, given by its name. In a
- * cluster without schemes, `undefined` stands for all members.
+ * Names the members that share one placement table: those of one datacenter, or all members
+ * (`undefined`) if replicas are not set by datacenter.
  */
 export type Site = string | undefined
 
-/** Keyspace 0, then all others. Dropped ones are included, because they keep their data. */
+/** The default keyspace, then all others, including dropped ones, which keep their data. */
 export function replicationsOf(target: Omit<Sharing, 'members'>): Replication[] {
   const { replicationFactor, scheme, keyspaces = [] } = target
   const first = { name: DEFAULT_KEYSPACE, id: 0, replicationFactor, ...(scheme && { scheme }) }
   return [first, ...keyspaces]
 }
 
-/** The fields of a keyspace or a map that has this scheme. */
+/** Returns the replication fields for a keyspace or map with this scheme. */
 export function replicasOf(scheme: Scheme): { replicationFactor: number; scheme: Scheme } {
   return { replicationFactor: homeFactor(scheme), scheme }
 }
@@ -54,7 +54,7 @@ export function datacentersBySeat({ seats, members, removed }: ClusterMap): stri
   return seats.map((id) => names.get(id) ?? '')
 }
 
-/** The replicas of a keyspace in a site; 0 if it has none. Without a scheme, all may be there. */
+/** A keyspace's replication factor in a site. Without a scheme, it is the whole factor. */
 export function factorIn({ replicationFactor, scheme }: Replication, site: Site): number {
   if (scheme === undefined) return replicationFactor
   return scheme.find(({ datacenter }) => datacenter === site)?.factor ?? 0
@@ -67,7 +67,6 @@ export function sharingIn(members: readonly ClusterMember[], site: Site): Cluste
   )
 }
 
-/** The first partition of a keyspace. */
 export function firstPartitionOf({ id }: Replication, partitionBits: number): number {
   return keyspaceNumber(id) * 2 ** partitionBits
 }

@@ -22,36 +22,34 @@ import {
 } from './row-moves'
 import type { SchemeRow } from './scheme-steps'
 
-/** At most this many rebuilds begin at a time. They wait while as many rows are misplaced. */
+/** At most this many rebuilds begin at a time, and only while fewer partitions are moving. */
 const ROWS_MAX = 64
 
 /**
- * Rebuilds damaged replicas:
+ * Rebuilds damaged replicas. A row is a partition's entry in the cluster map, with its replicas.
  *
- * 1. The damaged replica leaves its partition. A write may have been acknowledged by just the
- *    damaged replica and one other. So this move compares the remaining replicas, and all of them
- *    have that write before step 2.
- * 2. The placement still lists the node, so the `Rebalancer` soon moves the partition back.
- *    The node empties its replica, and fills it from the others, as every newcomer does.
+ * 1. The damaged replica leaves its row. A write may have been acknowledged by just the damaged
+ *    replica and one other. So this move compares the remaining replicas, and all of them have that
+ *    write before step 2.
+ * 2. The target placement still lists the node, so the `Rebalancer` soon moves the partition back.
+ *    The node empties its replica and fills it from the others, like any new replica.
  *
- * A rebuild begins only if the partition has all its other replicas, and all of them answer. With a
- * scheme this concerns the replica's own group: the home, or its datacenter.
+ * A rebuild begins only if all other replicas exist and answer. With replicas by datacenter (a
+ * scheme), this means the replica's own group: the home datacenters, or else its datacenter.
  *
- * Other moves end first, because they can do without a damaged replica. A change of the scheme may
- * need just that one, so it is interrupted.
+ * A move that is under way ends first, since it can do without the damaged replica. But a change of
+ * the scheme may depend on that replica, so it is interrupted.
  *
- * A replica that is alone in its group cannot simply leave, and no move can do without it. Its row
- * takes a **detour** instead of step 1: the usual steps of a scheme take its datacenter out of the
- * row, and move the home if they must. Their comparisons salvage its cells (`repair/salvage.ts`).
- * Only the leader knows of a detour. The next one turns back, until the damage is reported again.
+ * A replica that is alone in its group cannot simply leave. Instead of step 1 its row takes a
+ * **detour**: the usual scheme changes remove its datacenter from the row, and move the home if
+ * necessary. Their comparisons salvage its cells (`repair/salvage.ts`). Only the Raft leader knows
+ * of a detour. A new leader moves the row back, until the damage is reported again.
  */
 export class DamagedReplicas {
-  /**
-   * By partition: the seat of the damaged replica, and the version of the row that it has reported.
-   */
+  /** By partition: the seat of the damaged replica, and the row version that it reported. */
   private readonly reports = new Map<number, { readonly seat: number; readonly version: number }>()
 
-  /** @param detours Those of the `Rebalancer`. */
+  /** @param detours Shared with the `Rebalancer`. */
   constructor(private readonly detours: Map<number, Detour> = new Map()) {}
 
   onReport(seat: number, { partitions, versions }: MoveReport): void {
@@ -94,7 +92,7 @@ export class DamagedReplicas {
   }
 }
 
-/** A row that has met its goal, with the first move of a detour. */
+/** Starts a detour for a row that is at its target: returns the row with the first move. */
 function firstStep(row: ReplicaRow, damaged: number, siteOf: SiteOf): ReplicaRow {
   const goal = withoutDatacenter(row, siteOf(damaged), siteOf)
   const seats = { siteOf: (seat: number) => siteOf(seat)!, isMember: () => true }
@@ -105,8 +103,8 @@ function firstStep(row: ReplicaRow, damaged: number, siteOf: SiteOf): ReplicaRow
 }
 
 /**
- * Whether a misplaced row may give its damaged replica up. One that lacks a replica must not lose
- * another, which may have the only copy of some write.
+ * Whether a row's move may be interrupted to drop its damaged replica. A row that already lacks a
+ * replica must not lose another, which may have the only copy of some write.
  */
 function mayInterrupt(
   { holders, scheme = [], move }: ReplicaRow,
@@ -120,7 +118,7 @@ function mayInterrupt(
   return isSchemeMove(move) && isWhole && goal.holders.includes(damaged) && holders.every(isLive)
 }
 
-/** The row as it gives a damaged replica up; undefined if its group cannot do without it now. */
+/** Returns the row with a move that drops `leaver`; undefined if its group needs it for now. */
 function withoutReplica(
   row: ReplicaRow,
   leaver: number,
@@ -132,7 +130,7 @@ function withoutReplica(
   const own = shareOf(leaver)
   const others = holders.filter((seat) => seat !== leaver)
   if (others.length === holders.length) return undefined
-  // A replica that does not count is in no group.
+  // A replica in a datacenter outside the scheme is in no quorum, and can be dropped directly.
   if (scheme !== undefined && own === undefined) return { ...row, holders: others }
   const group = others.filter((seat) =>
     own?.isHome ? shareOf(seat)?.isHome : shareOf(seat) === own,

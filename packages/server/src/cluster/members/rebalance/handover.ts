@@ -21,38 +21,40 @@ interface Need {
 }
 
 /**
- * The rule for who must compare a row before its next groups count alone. Pure.
+ * Decides which replicas must compare their data before a partition's move may finish. Pure.
  *
- * Each level that promises anything is a majority of one group: the home for QUORUM, and for
- * LOCAL_QUORUM the client's datacenter, or the home if that datacenter is part of it or does not
- * count. EACH_QUORUM and ALL include a majority of each of these groups.
+ * Each level that promises anything needs a majority of one *group* of replicas. For QUORUM the
+ * group is the home datacenters. For LOCAL_QUORUM it is the client's datacenter, or the home if
+ * that datacenter is part of it or does not *count* (is not in the partition's scheme). EACH_QUORUM
+ * and ALL include a majority of each of these groups. A set of replicas *witnesses* a group if it
+ * intersects every majority of the group.
  *
- * **Wherever the group of any client changes, the participants witness the present group, and
- * meet the next one.** Then that client's later requests see its earlier writes:
+ * **If a move changes any client's group, the participants of the comparison must witness the
+ * present group, and include a majority of the next.** Then that client sees its earlier writes:
  *
- * - A write of an earlier version of the row is on a majority of the present group. A witness has
- *   taken it before the comparison, because it refuses that version afterwards. The comparison
- *   copies it to all participants, so a majority of the next group has it.
- * - A write of the joint stage needs a majority of the next group itself.
+ * - A write made under an earlier version of the partition's row is on a majority of the present
+ *   group. A witness took it before the comparison, because it refuses that version afterwards. The
+ *   comparison copies it to all participants, so a majority of the next group has it.
+ * - A write made in the joint stage ('joining') needs a majority of the next group itself.
  * - A group that stays the same needs nothing.
  *
- * Rejected: looking only at QUORUM. When a datacenter begins or ends to count, the home stays the
+ * Rejected: looking only at QUORUM. When a datacenter starts or stops counting, the home stays the
  * same, but that datacenter's clients get another group.
  *
- * Two more needs arise only with datacenters:
+ * Two more conditions arise only with datacenters:
  *
  * - Before a datacenter serves its own clients, all its replicas and a majority of the home take
- *   part. It may have been in the home, and still hold the cell of a round that was never decided.
+ *   part. It may have been in the home, and still hold the cell of an undecided Paxos round.
  * - A home that is lost has no witnesses. All other groups are witnessed instead, so the next home
  *   has every write that the surviving datacenters have acknowledged.
  *
- * Sets of replicas are bits in the order of `replicas`.
+ * Sets of replicas are bit masks, in the order of `replicas`.
  */
 export class Handover {
   readonly replicas: readonly number[]
   /** The groups that change. A move without any needs no comparison. */
   readonly changes: readonly RowQuorum[]
-  /** Whether too many replicas of the home were removed. */
+  /** Whether the home is lost: its remaining members no longer witness it. */
   readonly isRecovery: boolean
   private readonly members: number
   private readonly needs: Need[] = []
@@ -92,16 +94,16 @@ export class Handover {
     return this.needs.every((need) => need.isMet(taking))
   }
 
-  /** The replicas that would bring these participants nearer to being enough. */
+  /** The replicas that could help with the conditions that these participants do not meet. */
   helpful(taking: number): number {
     return this.needs.reduce((all, need) => (need.isMet(taking) ? all : all | need.replicas), 0)
   }
 
   /**
-   * The replicas that take part if they can: those that begin or end to count. Writes at ONE may be
-   * on one of them alone, and reads at ONE may ask one of them alone.
+   * The replicas that take part if they can: those that start or stop counting. A write at ONE may
+   * be on just one of them, and a read at ONE may ask just one of them.
    *
-   * All take part if the only witness may be salvaged: any may have a write that it has lost.
+   * If the only witness may be damaged, all take part: any of them may have a write that it lost.
    */
   get desired(): number {
     if (this.isRecovery) return this.members
@@ -133,7 +135,7 @@ export class Handover {
   private needHeirs(next: ReplicaQuorum): void {
     const isMet = (taking: number) => {
       const heirs = taking | ~this.members
-      // There may be fewer next holders than a majority of their factor. Then all of them take part.
+      // The next group may have fewer replicas than a majority needs. Then all of them take part.
       return next.isMet(heirs) || (next.replicas & ~heirs) === 0
     }
     this.needs.push({ replicas: next.replicas, isMet })
@@ -161,9 +163,9 @@ export function groupsOf(row: MovingRow, siteOf: SiteOf | undefined, own: string
 }
 
 /**
- * The node that works on a row's move and reports when it is done: the joining node. If none joins,
- * it is a live one of the groups that change. If two nodes disagree on which one that is, both do
- * the work, which is harmless.
+ * Returns the node that carries out a partition's move and reports when it is done: the joining
+ * node, or if none joins, a live replica of a group that changes. If two nodes disagree on which
+ * one that is, both do the work, which is harmless.
  *
  * @returns -1 when nothing moves, or no such node answers.
  */
@@ -176,6 +178,7 @@ export function workerOf(
   if (row.move.joiner >= 0) return row.move.joiner
   const heirs = changedGroups(row, siteOf).reduce((all, { next }) => all | next.replicas, 0)
   const able = row.holders.filter((seat, i) => (heirs & (1 << i)) !== 0 && isLive(seat))
-  // The holder that has joined last knows whether the row was proven since.
+  // With a scheme, the replica that joined last is chosen. It knows whether repair has proven the
+  // partition consistent since then.
   return (row.scheme === undefined ? able[0] : able.at(-1)) ?? -1
 }

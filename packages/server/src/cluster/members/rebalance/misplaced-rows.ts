@@ -4,43 +4,43 @@ import { GoalRows, isSameGoal } from '../../topology/goal-rows'
 import { differenceOf, isLost, type RowDifference, withoutDatacenter } from './row-moves'
 import type { SchemeRow, SchemeSteps, SeatFacts } from './scheme-steps'
 
-/** A row that does not match the placement. */
+/** A partition whose row (its present replicas) does not match the target placement. */
 export interface MisplacedRow extends RowDifference {
   readonly goal: ReplicaRow
   /** Set if the row has a scheme. */
   readonly steps?: SchemeSteps
-  /** Set if too many holders were removed for a move. */
+  /** Set if too many replicas were removed for a move to be safe. */
   readonly isLost?: boolean
-  /** Set if the row can change without a move. */
+  /** The row's next state, if it can change without a move. */
   readonly corrected?: ReplicaRow | undefined
 }
 
-/** The way by which a row gives up a damaged replica that is alone in its group. */
+/** How a row drops a damaged replica that is alone in its group. See `DamagedReplicas`. */
 export interface Detour {
   readonly seat: number
   /** The last version of the row before the detour. */
   readonly version: number
 }
 
-/** The rows of a cluster map that do not match its placement, updated from one map to the next. */
+/** Tracks the partitions whose replicas differ from the target placement, from map to map. */
 export class MisplacedRows {
   /** By partition: rows with a move under way. */
   readonly moving = new Map<number, MisplacedRow>()
   /** Rows that need a move and have none yet. */
   readonly waiting = new Map<number, MisplacedRow>()
   /**
-   * Rows that can be corrected without a move: they match the placement already, or have lost too
-   * many holders for a move. Some are moving.
+   * Rows that change without a move, because they already match the placement or have lost too many
+   * replicas. Some are also in `moving`.
    */
   readonly mending = new Map<number, MisplacedRow>()
   /**
-   * By partition. From the row's next change on, and until the damaged replica has left, the row's
-   * goal lacks that replica's datacenter.
+   * By partition. During a detour, the row's goal lacks the damaged replica's datacenter. That
+   * holds from the row's next change until the damaged replica has left.
    */
   readonly detours = new Map<number, Detour>()
-  /** Rises whenever all differences are computed anew. */
+  /** Rises whenever all rows are compared with the placement anew. */
   goalsSeen = 0
-  /** By seat: the number of these rows that the node holds or joins. */
+  /** By seat: how many misplaced rows the node holds or joins. */
   private uses: number[] = []
   private map: ClusterMap | undefined
   private goal: GoalRows | undefined
@@ -62,13 +62,13 @@ export class MisplacedRows {
     }
   }
 
-  /** Gives all rows the goal of the placement again. */
+  /** Ends all detours, so that all rows head for the target placement again. */
   forgetDetours(): void {
     if (this.detours.size > 0) this.map = undefined
     this.detours.clear()
   }
 
-  /** Whether the node holds a partition, or will by the placement. */
+  /** Whether the node holds a partition, or the target placement gives it one. */
   isInUse(seat: number): boolean {
     return this.uses[seat]! > 0 || this.goal!.memberIds.includes(this.map!.seats[seat]!)
   }
@@ -135,8 +135,8 @@ export class MisplacedRows {
     }
     const { missing, surplus } = difference
     if (row.move !== undefined || missing.length + surplus.length > 0) return difference
-    // The holders are right, and only the factor changes: there are fewer nodes than either factor
-    // asks for.
+    // The replicas are right, and only the factor changes. This happens when there are fewer nodes
+    // than both the old and the new factor.
     return { ...difference, corrected: { holders: row.holders, factor: goal.factor } }
   }
 
@@ -149,7 +149,7 @@ export class MisplacedRows {
   }
 }
 
-/** Whether the versions of the rows show everything that has changed since the last map. */
+/** Whether `map` can be handled incrementally, by looking only at rows with a newer version. */
 function isFollowable(last: ClusterMap, map: ClusterMap): boolean {
   return (
     last.clusterId === map.clusterId &&

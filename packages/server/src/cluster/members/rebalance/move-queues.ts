@@ -4,16 +4,10 @@ import type { NodeLiveness } from './node-liveness'
 import { RackSpread } from './rack-spread'
 import { moveOf, type RowDifference } from './row-moves'
 
-/**
- * The number of rows that are compared for each choice. The one whose holders are least busy moves
- * first.
- */
+/** Each choice compares this many partitions, and takes the one whose replicas are least busy. */
 const COMPARED = 8
 
-/**
- * The search in a group ends after this many rows that cannot move now. The next call examines the
- * rest.
- */
+/** One pass skips at most this many blocked partitions per group. The next call sees the rest. */
 const STALLED_MAX = 1_024
 
 export interface PickLimits {
@@ -23,10 +17,10 @@ export interface PickLimits {
 }
 
 /**
- * Chooses the next rows to move. Rows with the fewest live replicas come first. The moves are
- * spread, so that no node receives or sends much more than the others.
+ * Chooses the next partitions (rows of the cluster map) to move. Those with the fewest live
+ * replicas come first. Moves are spread, so that no node receives or sends much more than others.
  *
- * Rows are queued by the number of live replicas that they lack, and by the joining node. There may
+ * Rows are grouped by how many live replicas they lack, and queued by the joining node. There may
  * be tens of thousands, so the queues are kept until a node falls silent or comes back.
  */
 export class MoveQueues {
@@ -110,10 +104,10 @@ export class MoveQueues {
   }
 }
 
-/** The rows that one node needs. */
+/** The partitions that wait to move to one node. */
 class Queue {
   private rows: number[] = []
-  /** Rows that were chosen before. */
+  /** Partitions that were taken before. They are tried again when `rows` is empty. */
   private later: number[] = []
   private compared: number[] = []
   private taken: number[] = []
@@ -172,7 +166,7 @@ class Loads {
   }
 }
 
-/** @returns -1 when there is none. */
+/** Returns the seat with the least load; -1 when there is none. */
 function leastOf(seats: Iterable<number>, loads: readonly number[]): number {
   let best = -1
   let least = Number.POSITIVE_INFINITY

@@ -52,9 +52,7 @@ export class NodeLiveness {
     return this.silences[seat] !== Number.POSITIVE_INFINITY
   }
 
-  /**
-   * How long the row's move has been blocked because too few replicas answer; 0 if it can continue.
-   */
+  /** How long too few replicas have answered for the row's move; 0 if it can continue. */
   stalledMs(row: ReplicaRow): number {
     const { joiner } = row.move!
     const handover = new Handover(row, this.siteOf, (seat) => this.isMember(seat))

@@ -4,22 +4,22 @@ import type { RowDifference } from './row-moves'
 export type Racks = readonly (string | undefined)[]
 
 /**
- * How one row is spread over the racks, and which moves keep its replicas apart.
+ * How one partition's replicas are spread over the racks, and which moves keep them apart.
  *
- * A rack is *short* if it holds fewer replicas of the row than the placement gives it, and *over*
- * if it holds more. Removed nodes form a rack that is over. A move within one rack changes nothing.
- * Every other move follows three rules:
+ * A rack is *short* if it holds fewer of these replicas than the target placement gives it, and
+ * *over* if it holds more. Removed nodes form a rack that is over. A move within one rack changes
+ * nothing. Every other move follows three rules:
  *
- * 1. The joiner is in the emptiest of the short racks.
- * 2. The leaver is in a rack that is over.
- * 3. A member leaves without a joiner only if no rack is short.
+ * 1. The joining node is in the emptiest of the short racks.
+ * 2. The leaving node is in a rack that is over.
+ * 3. A member leaves without a replacement only if no rack is short.
  *
- * So the count of each rack only goes towards that of the placement. If the replicas are in
- * different racks before and after a change, they are at each step.
+ * So each rack's count only moves towards its target. If the replicas are in different racks before
+ * and after a change, they are at each step.
  *
- * Any surplus holder can leave next, so a dead one blocks nothing. If its rack lacks a wanted node,
- * that node replaces it. Otherwise its rack is over, and it leaves for a joiner of a short rack, or
- * alone if there is none. A row waits only while the nodes that may join it do not answer.
+ * Any surplus replica can leave next, so a dead one blocks nothing. If its rack lacks a wanted
+ * node, that node replaces it. Otherwise its rack is over, and a node of a short rack replaces it,
+ * or none if no rack is short. A move waits only while the nodes that may join do not answer.
  */
 export class RackSpread {
   constructor(

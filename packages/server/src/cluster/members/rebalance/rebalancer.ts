@@ -26,19 +26,15 @@ import {
 export interface RebalancerOptions {
   /** At most this many rows move at a time, unless several keyspaces move. */
   readonly rowsMovingMax?: number
-  /**
-   * A move that has been blocked for this long goes back a stage, and is given up after twice this
-   * time.
-   */
+  /** A move that is blocked this long goes back a stage. After twice as long it is given up. */
   readonly silenceMaxMs?: number
 }
 
 type ChangedRow = readonly [partition: number, row: ReplicaRow]
 
 /**
- * After a report, a change is made immediately only if it concerns at least this share of the
- * moving rows. Otherwise the rows wait for the next regular call, which keeps the number of maps
- * small.
+ * A report causes an immediate change of the map only if this share of the moving rows can advance.
+ * Otherwise they wait for the next regular call, which keeps the number of maps small.
  */
 const REPORTED_MIN = 1 / 8
 
@@ -49,17 +45,18 @@ export const ROWS_MOVING_MAX = 1_024
 const OPENED_MAX = 256
 
 /**
- * Each change costs every node time for all misplaced rows. So the two limits above grow with the
- * number of keyspaces that these rows fill, up to this factor.
+ * Each change costs every node time in proportion to all misplaced rows. So the two limits above
+ * grow with the number of keyspaces that these rows would fill, up to this factor.
  */
 const SCALE_MAX = 8
 
 /**
- * Decides how the replicas of all partitions get to the nodes where the placement has them. Each
- * call of `next` returns one change of the cluster map:
+ * Moves the replicas of all partitions to the nodes of the target placement. A *row* is a
+ * partition's entry in the cluster map: its *holders* (the present replicas) and its move, if any.
+ * Each call of `next` returns one change of the cluster map:
  *
- * 1. Advance: a row goes to its next stage once the node that works on it has reported. If too many
- *    of its replicas are silent, it goes back.
+ * 1. Advance: a row goes to its next stage once the node that carries out the move has reported. If
+ *    too many of its replicas are silent, it goes back.
  * 2. Mend: a row that has lost most of its holders for good continues with those that are left. A
  *    row that already has the right holders gets the new replication factor.
  * 3. Open: other rows begin to move, those with the fewest live replicas first.
@@ -71,9 +68,12 @@ const SCALE_MAX = 8
  *   no move ──> copying ──> joining ──> no move, with the next holders
  *      └─ no node joins ───────^
  *
- * `SchemeSteps` finds the moves of rows with a scheme. There a move may change only the scheme;
- * its first stage is then a proof. A node that joins a datacenter which does not count needs no
- * joining stage.
+ * While copying, the new node gets writes but is in no quorum. While joining, a request needs a
+ * quorum of both the present and the next holders.
+ *
+ * `SchemeSteps` finds the moves of rows with a scheme (replicas by datacenter). Such a move may
+ * change only the scheme; its first stage then compares the replicas instead of copying. A node
+ * that joins a datacenter outside the scheme needs no joining stage.
  *
  * Invariants:
  *
@@ -81,7 +81,7 @@ const SCALE_MAX = 8
  *   the joining stage, of the next holders from then on. Two such majorities share a replica, so
  *   later requests see what earlier ones wrote.
  * - A row advances only after a report about this very version of the row.
- * - No step crowds a rack: see `RackSpread`.
+ * - No step crowds replicas into one rack: see `RackSpread`.
  * - All progress is in the cluster map. What is stored here only saves time.
  *
  * Rejected: keeping progress in the leader's memory, because the next leader would have to begin
@@ -117,8 +117,8 @@ export class Rebalancer {
   }
 
   /**
-   * The next change of rows, members or `before`; undefined while there is nothing to do. Call it
-   * after each new map and each report, and also every second, because nodes fall silent and a few
+   * Returns the next change of the map; undefined while there is nothing to do. Call it after each
+   * new map and each report. Also call it every second, because nodes fall silent, and a few
    * reports alone cause no change.
    */
   next(map: ClusterMap, facts: RebalancerFacts): MapChange | undefined {
@@ -138,7 +138,7 @@ export class Rebalancer {
     return { epoch: map.epoch, rows }
   }
 
-  /** See `MisplacedRows`. `DamagedReplicas` adds to them. */
+  /** The detours of `MisplacedRows`, to which `DamagedReplicas` adds. */
   get detours(): Map<number, Detour> {
     return this.misplaced.detours
   }
@@ -149,7 +149,7 @@ export class Rebalancer {
     this.misplaced.forgetDetours()
   }
 
-  /** Whether the moving rows are too many to examine after each report, and few are reported. */
+  /** Whether to wait for more reports: too many rows move to examine all after each report. */
   private get awaitsReports(): boolean {
     const { size } = this.misplaced.moving
     const reported = [...this.reports.values()].reduce((sum, each) => sum + each.size, 0)
@@ -207,7 +207,7 @@ export class Rebalancer {
     const [movingMax, openedMax] = [scale * this.rowsMovingMax, scale * OPENED_MAX]
     const free = movingMax - moving.size + settled
     if (waiting.size === 0 || free <= 0) return []
-    // A quarter of the slots is kept for rows that lack a replica, however long the others take.
+    // A quarter of the slots is reserved for rows that lack a replica, so they need not wait.
     const quarter = Math.floor(movingMax / 4)
     const moves = this.queues.pick(this.misplaced, nodes, {
       rows: Math.min(free, openedMax),
@@ -219,7 +219,7 @@ export class Rebalancer {
     ])
   }
 
-  /** The last steps, once no row can change: drained members leave, and `before` is deleted. */
+  /** Once no row can change, removes drained members and the undo target (`before`). */
   private finish(map: ClusterMap, facts: RebalancerFacts): MapChange | undefined {
     const mayLeave = ({ id, phase }: ClusterMember) => {
       const seat = map.seats.indexOf(id)
@@ -241,9 +241,7 @@ export class Rebalancer {
     return workers.some((seat) => this.reports.get(seat)?.get(partition) === version)
   }
 
-  /**
-   * Reports of newer versions are kept: their senders may know a map that has not arrived here yet.
-   */
+  /** Drops outdated reports. Those of newer versions stay: that map may not have arrived yet. */
   private forgetReports(map: ClusterMap): void {
     for (const reported of this.reports.values()) {
       for (const [partition, version] of reported) {

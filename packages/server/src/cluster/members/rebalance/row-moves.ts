@@ -10,30 +10,28 @@ import {
   type Sites,
 } from '@cassiopeia/protocol'
 
-/** The holders of a partition after its move. */
+/** The replicas (holders) of a partition after its move. */
 export function nextHolders({ holders, move }: ReplicaRow): readonly number[] {
   if (move === undefined) return holders
   const staying = holders.filter((seat) => seat !== move.leaver)
   return move.joiner < 0 ? staying : [...staying, move.joiner]
 }
 
-/** Whether a move changes only the scheme, and no replica. */
+/** Whether a move changes only the scheme (the replicas by datacenter), and moves no data. */
 export function isSchemeMove(move: RowMove | undefined): boolean {
   return move !== undefined && move.joiner < 0 && move.leaver < 0
 }
 
-/** The row without its move. */
 export function atRest({ holders, factor, scheme }: ReplicaRow): ReplicaRow {
   return { holders, factor, ...(scheme && { scheme }) }
 }
 
-/** The row after its move. */
 export function afterMove(row: ReplicaRow): ReplicaRow {
   const { factor, scheme } = row.move!
   return atRest({ holders: nextHolders(row), factor, scheme })
 }
 
-/** Sets the factor of a datacenter, if it counts. With the factor 0 it no longer does. */
+/** Sets the factor of a datacenter, if the scheme has it. A factor of 0 removes it. */
 export function withFactor(scheme: Scheme, datacenter: string, factor: number): Scheme {
   return scheme
     .map((each) => (each.datacenter === datacenter ? { ...each, factor } : each))
@@ -46,7 +44,7 @@ export type SiteOf = Sites['of']
 /** A row as the cluster map has it, or a node's view of it. */
 export type MovingRow = Omit<ReplicaRow, 'move'> & { readonly move?: RowMove | undefined }
 
-/** Whether a holder is the whole of its group: the home, or a datacenter that counts. */
+/** Whether a holder is the only replica of its quorum group: the home, or its datacenter. */
 export function isAloneInGroup(
   { holders, factor, scheme }: MovingRow,
   seat: number,
@@ -58,7 +56,7 @@ export function isAloneInGroup(
 }
 
 /**
- * The goal without a datacenter. If that was the home, the one with most replicas takes its place.
+ * Removes a datacenter from a goal. If it was the home, the one with most replicas becomes that.
  * @returns `goal` itself if it has no other datacenter.
  */
 export function withoutDatacenter(
@@ -82,18 +80,15 @@ export function replicasOf({ holders, move }: MovingRow): readonly number[] {
 }
 
 /**
- * The majorities of the holders and of the next holders, as bits in the order of `replicasOf`. With
- * a scheme they are those of the home.
+ * The QUORUM conditions of the present and the next holders, as bits in the order of `replicasOf`.
+ * With a scheme, only the home datacenters count.
  */
 export function majoritiesOf(row: MovingRow, siteOf?: SiteOf): RowQuorum {
   const sites = siteOf && { own: undefined, of: siteOf }
   return rowQuorum(row, replicasOf(row), ConsistencyLevel.QUORUM, sites)
 }
 
-/**
- * Whether acknowledged writes may be lost, because too many holders are gone for good. A move
- * cannot wait for them.
- */
+/** Whether so many holders are gone for good that acknowledged writes may be lost. */
 export function isLost(
   row: ReplicaRow,
   isGone: (seat: number) => boolean,
@@ -129,7 +124,7 @@ export function isForDamage({ row, missing, surplus }: RowDifference): boolean {
   return joiner < 0 && factor === row.holders.length - 1 && missing.length + surplus.length === 0
 }
 
-/** Whether a row's move brings it nearer to the placement, or is for damage. */
+/** Whether a row's move brings it nearer to the placement, or takes out a damaged replica. */
 export function leadsToGoal(difference: RowDifference): boolean {
   if (isForDamage(difference)) return true
   const { row, missing, surplus } = difference

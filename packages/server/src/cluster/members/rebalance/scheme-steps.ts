@@ -25,8 +25,11 @@ export interface SeatFacts {
 export type SchemeRow = ReplicaRow & { readonly scheme: Scheme }
 
 /**
- * The way of one row with a scheme to its goal. Pure. Replicas join and leave within their
- * datacenter, one at a time, as they do without schemes. Other steps change only the scheme:
+ * Finds the steps that take one partition (row) with replicas by datacenter to its goal. Pure.
+ *
+ * A datacenter *counts* if the row's scheme lists it, so that quorums use its replicas. The *home*
+ * datacenters decide on QUORUM and Paxos. Replicas join and leave within their datacenter, one at a
+ * time, as they do without schemes. Other steps change only the scheme:
  *
  *                  fill                  prove, count
  *   no replicas ─────────▶ not counting ─────────────▶ counting
@@ -34,12 +37,12 @@ export type SchemeRow = ReplicaRow & { readonly scheme: Scheme }
  *                  clear      ▼    │       uncount
  *                              home
  *
- * - A datacenter that does not count is in no group, so it is filled and cleared without a joint
- *   stage. Its clients are served by the home.
- * - Nothing ends to count before all replicas of the goal have arrived.
+ * - A datacenter that does not count is in no quorum, so it is filled and cleared without a stage
+ *   of joint quorums. Its clients are served by the home.
+ * - No datacenter stops counting before all replicas of the goal have arrived.
  * - A datacenter enters and leaves the home only by way of not counting. So its replicas never
- *   serve LOCAL_QUORUM by themselves while they may hold cells of undecided rounds. Only the heir
- *   of a lost home goes directly, because no round can run then.
+ *   serve LOCAL_QUORUM by themselves while they may hold cells of undecided Paxos rounds. Only the
+ *   successor of a lost home enters directly, because no round can run then.
  *
  * Rejected: moving the home in one joint stage. A round that reaches only the old home would leave
  * its cell on a majority there, and local reads would return it afterwards.
@@ -65,7 +68,7 @@ export class SchemeSteps {
   corrected(): ReplicaRow | undefined {
     const { row, goal, seats } = this
     const scheme = row.scheme.filter((each) => each.isHome || this.isIntact(each.datacenter))
-    // Until a lost home has its heir, any replica may have the only copy of a write.
+    // Until a lost home has a successor, any replica may have the only copy of a write.
     const isKept = (seat: number) =>
       shareOf(scheme, seats.siteOf(seat)) !== undefined ||
       (seats.isMember(seat) && (this.isHomeLost || goal.holders.includes(seat)))
@@ -118,7 +121,7 @@ export class SchemeSteps {
     return part
   }
 
-  /** The part in which the move that is under way changes a replica; undefined if it must end. */
+  /** The `partIn` that the current move changes; undefined if the move must be abandoned. */
   get movingPart(): RowDifference | undefined {
     const { joiner, leaver, stage, scheme } = this.row.move!
     const datacenter = this.seats.siteOf(joiner < 0 ? leaver : joiner)
@@ -136,7 +139,7 @@ export class SchemeSteps {
     return { ...move, factor: homeFactor(scheme), scheme }
   }
 
-  /** How many live replicas the datacenters lack that count and will go on counting. */
+  /** How many live replicas are missing in the datacenters that count and will keep counting. */
   lacking(isLive: (seat: number) => boolean): number {
     let sum = 0
     for (const { datacenter, isHome } of this.row.scheme) {
@@ -172,7 +175,7 @@ export class SchemeSteps {
     return wanted.filter(({ datacenter, isHome }) => isHome || shareOf(local, datacenter))
   }
 
-  /** The datacenter that takes the place of a lost home, one of the goal's home if possible. */
+  /** The datacenter that replaces a lost home; if possible, one that the goal has as home. */
   private heir(): Scheme[number] | undefined {
     const able = this.row.scheme.filter((each) => !each.isHome && this.isIntact(each.datacenter))
     return able.find(({ datacenter }) => shareOf(this.goal.scheme, datacenter)?.isHome) ?? able[0]
@@ -203,8 +206,8 @@ export class SchemeSteps {
 }
 
 /**
- * Gives a row without a scheme one with the same quorums: every datacenter that has a holder is
- * part of the home. A move that is under way ends.
+ * Gives a row its first scheme, with the same quorums as before: every datacenter that has a holder
+ * becomes part of the home. A move that is under way ends.
  */
 export function withScheme(row: ReplicaRow, siteOf: SeatFacts['siteOf']): SchemeRow {
   const sites = row.holders.map(siteOf).sort()

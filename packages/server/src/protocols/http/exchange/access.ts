@@ -5,8 +5,8 @@ import { HttpProblem } from './problem'
 import { keyIn } from './services'
 
 /**
- * Passes a request through the guards, with what `ROUTE_NEEDS` lists for its route. They read no
- * data, so a refusal is the same whether or not the key exists.
+ * Checks a request with `checkRequest`, and against the permission that its route needs. The checks
+ * read no data, so a refusal is the same whether or not the key exists.
  * @throws as `checkRequest`; HttpProblem 403; as `keyIn`.
  */
 export function guardRoute(exchange: Exchange, need: Need, use: KeyUse = useOf(need)): void {

@@ -1,10 +1,10 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** A connection, or a request of HTTP/2, that has no login. */
+/** A connection, or an HTTP/2 request, that has no login. */
 export interface AnonymousReader {
   /** The memory of the answers that it has not read. */
   readonly unreadBytes: number
-  /** It must be closed now. */
+  /** Closes the reader now. */
   onStalled(): void
 }
 
@@ -13,8 +13,8 @@ const BYTES_MAX = 16 * 1024 * 1024
 
 /**
  * Limits the unread answers of callers without a login. They have a budget of their own, so they
- * cannot take the memory of clients. Above the limit, those that have been behind longest are
- * closed. They have changed nothing, and can ask again. Pure.
+ * cannot take the memory of clients. Above the limit, the callers with the oldest unread answers
+ * are closed. They have changed nothing, and can ask again. Pure.
  */
 export class AnonymousOutput {
   private bytes = 0

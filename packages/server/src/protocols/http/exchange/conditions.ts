@@ -2,18 +2,15 @@ import { parseStamp, type SerialCondition, stampText } from '@cassiopeia/protoco
 import { INVALID } from './parameters'
 import { HttpProblem } from './problem'
 
-/** Conditions of requests, which depend on a resource's version. Pure. */
+/** ETags, and the conditional headers If-Match and If-None-Match. Pure. */
 
-/**
- * How a value is represented: as it is stored ('own'), or converted for clients that want another
- * form.
- */
+/** How a value is sent: as it is stored ('own'), or converted to JSON or MessagePack. */
 export type ValueForm = 'own' | 'json' | 'packed'
 
 /**
- * Leading zeros in the ETag for each form. Different bodies need different ETags, but a condition
- * with any of them means the same version. `parseStamp` ignores leading zeros in nodes of all
- * releases, so they all accept these ETags.
+ * An ETag is the value's stamp, with leading zeros that depend on the form. Different bodies need
+ * different ETags, but a condition with any of them means the same version. `parseStamp` ignores
+ * leading zeros in all releases, so all nodes accept these ETags.
  */
 const ZEROS: Readonly<Record<ValueForm, string>> = Object.freeze({
   own: '',

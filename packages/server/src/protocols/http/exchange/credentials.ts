@@ -6,7 +6,7 @@ export interface HttpCredentials {
   readonly user?: string | undefined
   /** A password, a token or the secret. */
   readonly password: string | Buffer
-  /** The password read as Latin-1, if it is no UTF-8. */
+  /** The password read as Latin-1, if it is not valid UTF-8. */
   readonly passwordAlso?: string | undefined
 }
 
@@ -37,9 +37,9 @@ export function credentialsIn(
 }
 
 /**
- * Without a name, the password is a token or the secret. Basic has no fixed encoding: most clients
- * send UTF-8, and Python's `requests` sends Latin-1. The bytes themselves are always tried, because
- * a password need not be text.
+ * Parses Basic credentials. Without a name, the password is a token or the secret. Basic has no
+ * fixed encoding: most clients send UTF-8, and Python's `requests` sends Latin-1. The raw bytes are
+ * always tried, because a password need not be text.
  * @see RFC 7617, appendix B.2
  */
 function parseBasic(authorization: string): HttpCredentials {
@@ -51,7 +51,7 @@ function parseBasic(authorization: string): HttpCredentials {
   return { user, password, passwordAlso: password.toString('latin1') }
 }
 
-/** Node.js decodes headers as Latin-1, which is right only if they are no UTF-8. */
+/** Node.js decodes headers as Latin-1. This decodes them again if the bytes are valid UTF-8. */
 function textOf(header: string): string {
   const bytes = Buffer.from(header, 'latin1')
   return isUtf8(bytes) ? bytes.toString('utf8') : header

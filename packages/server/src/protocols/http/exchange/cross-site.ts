@@ -4,11 +4,10 @@ import { HttpProblem } from './problem'
 /**
  * Refuses requests that web pages of other sites send. Pure.
  *
- * Such pages run scripts in the browsers of people who have nodes on their machines, and a browser
- * adds the passwords and client certificates that it remembers. So the headers in which a browser
- * names the requesting page are always checked. If the cluster has no secret, the node must also
- * have been called by a name that always means this machine, because a site could let its own name
- * point here.
+ * Such a page can call a node on its visitor's machine, and the browser adds the passwords and
+ * client certificates that it remembers. So the headers in which a browser names the requesting
+ * page are always checked. If the cluster has no secret, the Host header must also be a name that
+ * always means this machine, because a site could point its own name here (DNS rebinding).
  */
 
 type HeaderFields = Readonly<Record<string, string | readonly string[] | undefined>>
@@ -19,8 +18,7 @@ type HeaderFields = Readonly<Record<string, string | readonly string[] | undefin
  */
 export function checkOrigin(headers: HeaderFields): void {
   const { origin, host, 'sec-fetch-site': site } = headers
-  // The browser's own verdict takes precedence, because a proxy may have called the node by another
-  // name.
+  // The browser's own verdict comes first, because a proxy may have changed the Host header.
   if (site === 'same-origin' || site === 'none') return
   const isOwn = origin === undefined || /^https?:\/\/(.*)$/.exec(String(origin))?.[1] === host
   if (site === undefined && isOwn) return

@@ -9,10 +9,7 @@ import { EVENTS, eventText, isSentAsEvent } from './event-stream'
 import { CallerGone, type HttpSession } from './http-session'
 import { type Headers, HttpProblem, PROBLEM_TYPE, problemDocument, problemOf } from './problem'
 
-/**
- * Headers of every answer. They tell browsers that values are data, and that other sites must not
- * use them.
- */
+/** Sent with every answer, so that browsers neither run values nor give them to other sites. */
 const SAFE_HEADERS: Headers = {
   'Cache-Control': 'no-store',
   'X-Content-Type-Options': 'nosniff',
@@ -20,7 +17,7 @@ const SAFE_HEADERS: Headers = {
   'Content-Security-Policy': "default-src 'none'; sandbox; frame-ancestors 'none'",
 }
 
-/** A part of this size is sent even if the memory for answers is overdrawn. */
+/** Output of up to this size is sent even if the memory budget for answers is exceeded. */
 const SMALL_BYTES = 16 * 1024
 
 /** One request and its answer. */
@@ -29,18 +26,18 @@ export class Exchange {
   private readonly onGone: (() => void)[] = []
   private isAborted = false
   private caller: Login | undefined
-  /** The checks that the request has passed, and the permissions with which it did. */
+  /** The checks that the request has passed, and the caller's permissions at that time. */
   private readonly checks: (() => void)[] = []
   private checked: Permissions | undefined
-  /** Keyspace 0, until the parameter `keyspace` is read. */
+  /** The default keyspace, until the parameter `keyspace` is read. */
   keyspace: ClientKeyspace
   /** The route's name, for errors and the audit log. It is set along with `login`. */
   what = ''
-  /** Set if the request is traced. Its keys must carry the span. */
+  /** Set if the request is traced. Operations on its keys must be given this span. */
   span: Span | undefined
   /** Called when the caller's permissions may have changed. */
   onPermissions: (() => void) | undefined
-  /** Whether the answer is a stream of events, in which problems are sent too. */
+  /** Whether the answer is a stream of server-sent events, which then also carries errors. */
   hasEvents = false
   /** The error with which an endless answer ends after `stop`. Without one it just ends. */
   stopProblem: HttpProblem | undefined
@@ -128,13 +125,13 @@ export class Exchange {
     else this.onGone.push(run)
   }
 
-  /** Calls `end` at `stop`, or now if that is past. Answers that never end need it. */
+  /** Calls `end` at `stop`, or now if already stopped. Endless answers must register here. */
   whenStopped(end: () => void): void {
     if (this.isStopped) end()
     else this.onStop = end
   }
 
-  /** Called when the node stops, or the connection must end. Other answers are completed. */
+  /** Ends an endless answer, because the node or connection stops. Other answers complete. */
   stop(problem?: HttpProblem): void {
     if (this.isStopped) return
     this.isStopped = true
@@ -160,7 +157,7 @@ export class Exchange {
     if (isAwaited && !response.headersSent) response.writeContinue()
     session.awaitsBody = true
     try {
-      // A route may stop reading and still answer.
+      // The request is not destroyed on return, because a route may stop reading and still answer.
       for await (const part of request.iterator({ destroyOnReturn: false })) {
         // While the route processes a part, the client is not considered slow.
         session.awaitsBody = false
@@ -214,7 +211,7 @@ export class Exchange {
 
   /**
    * Sends a complete answer.
-   * @throws CassioError CASSIO_OVERLOADED if it is large, changes nothing, and there is no memory.
+   * @throws CassioError CASSIO_OVERLOADED for a large answer to a GET, if there is no memory.
    */
   send(status: number, headers: Headers = {}, body: Buffer | string = ''): void {
     const { response } = this
@@ -250,7 +247,7 @@ export class Exchange {
    * @throws CallerGone; as `checkAgain`; CassioError CASSIO_OVERLOADED without memory.
    */
   write(part: Buffer | string): Promise<void> {
-    // This function is not async, because a waiting one would keep `part` besides its bytes.
+    // Not async: a suspended function would keep `part` in memory besides its encoded bytes.
     try {
       return this.writeNow(part) ? Promise.resolve() : this.untilDrained()
     } catch (error) {
@@ -275,7 +272,7 @@ export class Exchange {
     if (this.isAborted) throw new CallerGone()
   }
 
-  /** @param error The last line. `write` would refuse it if it says that the login has ended. */
+  /** @param error A last line. Unlike `write`, this sends it even after the login has ended. */
   end(error?: string): void {
     this.response.end(error)
   }
@@ -291,8 +288,7 @@ export class Exchange {
     }
     const problem = problemOf(error)
     if (this.response.headersSent) {
-      // An answer without chunks ends when the connection closes, so only a reset shows that it is
-      // incomplete.
+      // An HTTP/1.0 answer ends with the connection, so only a reset shows that it is incomplete.
       if (this.request.httpVersion === '1.0') this.session.connection.reset()
       this.response.destroy()
       return
@@ -330,7 +326,6 @@ export class Exchange {
   }
 }
 
-/** The answer if a condition of the request is not met. */
 export function preconditionFailed(message: string, headers: Headers = {}): HttpProblem {
   return new HttpProblem(412, message, headers)
 }

@@ -39,7 +39,6 @@ export interface HttpSessionOwner {
   onGone(session: HttpSession): void
 }
 
-/** The parts of an `Exchange` that its connection needs while it is in progress. */
 export interface OpenExchange {
   readonly request: { readonly complete: boolean }
   readonly isOver: boolean
@@ -51,8 +50,8 @@ export interface OpenExchange {
 }
 
 /**
- * One HTTP connection. Until it requests data, it has less time for each request, and is closed
- * first if there are too many such connections. From then on it counts as a client.
+ * One HTTP connection. It is anonymous until it requests data: it has less time for each request,
+ * and is closed first if there are too many such connections. After that it counts as a client.
  */
 export class HttpSession implements InboundConnection, Progress, OutputHolder, AnonymousReader {
   /** Whether a route is waiting for the next part of a body. */
@@ -70,7 +69,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   private idleFromMs = 0
   private readonly share: OutputShare
   private waiting: (() => void)[] = []
-  /** Whether `goOn` was called since `hasBudgetFor` began. That call itself may free memory. */
+  /** Whether `goOn` ran since `hasBudgetFor` began, which may itself free memory. */
   private isWoken = false
 
   /** @param askAdmission Returns whether the node accepts one more client. */
@@ -79,7 +78,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     private readonly stream: HttpStream,
     private readonly owner: HttpSessionOwner,
     private readonly askAdmission: () => boolean,
-    /** The requests of one HTTP/2 connection share it. */
+    /** Counts the connection against its user's limit. HTTP/2 requests share one slot. */
     readonly slot: ConnectionSlot,
   ) {
     this.share = new OutputShare(owner.outputBudget, this, owner.outputPauseBytes)
@@ -94,10 +93,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     return this.isClient && this.stream.isHeld
   }
 
-  /**
-   * The first request must begin immediately. For later ones, the time counts from their first
-   * byte.
-   */
+  /** Whether a request is arriving. A new connection counts as if its first one had begun. */
   get assembling(): boolean {
     const { requests, isAssembling } = this.stream
     return this.awaitsBody || (this.exchanges.size === 0 && (isAssembling || requests === 0))
@@ -117,7 +113,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     return bytes === 0 || this.isClosed ? 0 : bytes + unfinished * QUEUED_ANSWER_BYTES
   }
 
-  /** See `OutputShare.isOverdrawn`. */
+  /** Whether the memory budget for answers is exceeded. See `OutputShare.isOverdrawn`. */
   get isOverdrawn(): boolean {
     if (!this.isClient || !this.share.isOverdrawn) return false
     this.owner.outputBudget.watchHolders()
@@ -143,8 +139,8 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   }
 
   /**
-   * Whether the connection ends with this answer. The client must know, or it would send another
-   * request without learning what became of it.
+   * Whether the connection ends with this answer. The client must be told, or it would send another
+   * request and never learn its outcome.
    */
   get isLast(): boolean {
     const isEnding = this.isLeaving || this.owner.isStopping()
@@ -169,14 +165,14 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     })
   }
 
-  /** Counts an answer that is being put together, after `hasBudgetFor`, until it is made. */
+  /** Counts `bytes` against the budget while `make` builds an answer. Call `hasBudgetFor` first. */
   async holding<Result>(bytes: number, make: () => Promise<Result>): Promise<Result> {
     this.heldBytes += bytes
     this.trim()
     try {
       return await make()
     } finally {
-      // The lease stays until the answer is written, which counts it by its true size.
+      // No `trim` here: the memory stays reserved until the answer is written and counted.
       this.heldBytes -= bytes
     }
   }
@@ -198,9 +194,8 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   }
 
   /**
-   * Waits until all earlier requests are answered. Clients may send requests without waiting for
-   * the answers. Requests take effect in order, and answers that had to wait for others would only
-   * need memory.
+   * Waits until all earlier requests are answered, since clients may pipeline them. Requests must
+   * take effect in order, and an answer that was made early would only take memory while it waits.
    * @throws CallerGone
    */
   async untilTurnOf(exchange: OpenExchange): Promise<void> {
@@ -221,8 +216,8 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   private idleFor(ms: number): Timer {
     return this.owner.timers.after(ms, () => {
       this.idleTimer = undefined
-      // If requests are in progress, `rest` starts the timer again. If one is arriving, the watch
-      // limits its time.
+      // If requests are in progress, `rest` restarts the timer. An arriving one is timed by
+      // `watch`.
       if (this.exchanges.size > 0 || this.stream.isAssembling) return
       const leftMs = this.idleFromMs + this.owner.idleMs - this.owner.nowMs()
       if (leftMs > 0) this.idleTimer = this.idleFor(leftMs)
@@ -235,7 +230,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     if (!this.isClient) this.trim()
   }
 
-  /** An idle connection stays for now, and its next request is refused like any plain one. */
+  /** Called when TLS becomes required. An idle connection stays; its next request is refused. */
   retire(): void {
     if (this.exchanges.size > 0) this.dismiss()
   }
@@ -271,15 +266,12 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     this.owner.onGone(this)
   }
 
-  /**
-   * Closes the connection after all requests are answered. Answers that would never end by
-   * themselves are ended.
-   */
+  /** Closes the connection after all requests are answered. Endless answers are ended. */
   leave(): void {
     this.end()
   }
 
-  /** @param problem For endless answers, and for a request whose headers are incomplete. */
+  /** @param problem The error for endless answers, and for a request with incomplete headers. */
   private end(problem?: HttpProblem): void {
     if (this.exchanges.size > 0) {
       this.isLeaving = true
@@ -307,7 +299,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     this.stream.refuse(`${problem.status} ${problem.title}`, PROBLEM_TYPE, text)
   }
 
-  /** Counts what the client has yet to read. Call it after each write, too. */
+  /** Updates the budget with the bytes that the client has yet to read. Call it after writes. */
   trim(): void {
     if (this.isClient) this.share.trim(this.outputBytes + this.stream.queuedBytes + this.heldBytes)
     else this.owner.anonymousOutput.count(this)
@@ -322,7 +314,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
 
   onStalled(): void {
     this.stream.destroy()
-    // After the last answer, the stream would leave the connection time to read it.
+    // After a last answer, the stream alone would keep the connection open for reading.
     this.connection.destroy()
   }
 

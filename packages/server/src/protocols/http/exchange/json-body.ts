@@ -15,7 +15,7 @@ export function parseObject(body: Buffer, example: string): Fields {
     const json: unknown = JSON.parse(body.toString('utf8').replace(/^\ufeff/, ''))
     if (isObject(json)) return json
   } catch {
-    // The body is not JSON. It gets the same error as other JSON than an object.
+    // Invalid JSON gets the same error as JSON that is not an object.
   }
   throw invalid(`the body must be JSON such as ${example}`)
 }

@@ -69,7 +69,7 @@ export class Logins {
     }
   }
 
-  /** Says how the white space of a text differs from the secret's, if nothing else does. */
+  /** If a text differs from the secret only in white space, describes the difference. */
   spaceInSecret(given: string): string | undefined {
     const { secret } = this.node.settings
     return whitespaceDifference(given, (text) => secretMatches(secret!, Buffer.from(text)))?.other
@@ -89,7 +89,7 @@ export function originIn({ session }: Exchange): Origin {
   return originOf('http', session.connection)
 }
 
-/** Whether a login has failed that named no user and had no user's token. */
+/** Whether a failed login was an attempt with the secret: no user name and no user's token. */
 export function isAboutSecret(error: unknown, { user, password }: HttpCredentials): boolean {
   return isUnauthorized(error) && user === undefined && !String(password).startsWith(TOKEN_PREFIX)
 }

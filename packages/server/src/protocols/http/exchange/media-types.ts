@@ -99,7 +99,7 @@ function parseBody(bytes: Buffer, json: JsonForm): EncodedValue {
   }
 }
 
-/** Whether the cause may be a name that has a special meaning in the export format. */
+/** Whether the error may come from a name such as `$bigint`, which is special in typed JSON. */
 function isNotation(text: string, error: unknown): boolean {
   return error instanceof RangeError && /"\$[a-z]+"\s*:/.test(text)
 }

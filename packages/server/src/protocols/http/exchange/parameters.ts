@@ -2,13 +2,10 @@ import { isUtf8 } from 'node:buffer'
 import { DEFAULT_EXPIRY, EXPIRY_MS_MAX, parseDuration } from '@cassiopeia/protocol'
 import { HttpProblem } from './problem'
 
-/**
- * Parameters of routes. They are sent in the query, as `ttl=5m`, or as a header, as `Cassio-Ttl:
- * 5m`. Pure.
- */
+/** A parameter of a route: `ttl=5m` in the query, or the header `Cassio-Ttl: 5m`. Pure. */
 export type Parameter = { readonly doc: string } & (
   | { readonly type: 'text' | 'flag' }
-  /** If it may be `never`, that is Infinity. */
+  /** With `mayBeNever`, the text `never` is accepted, and means Infinity. */
   | { readonly type: 'duration'; readonly mayBeNever?: true }
   /** Any bytes. In the query, `%FF` is one byte. */
   | { readonly type: 'key' }
@@ -64,10 +61,7 @@ export function parseParameters<P extends Parameters>(
   return Object.fromEntries(entries) as ParameterValues<P>
 }
 
-/**
- * Returns one parameter before the others are checked; undefined if it is not given. Mistakes are
- * left to `parseParameters`.
- */
+/** Reads one parameter early, without validation, which is left to `parseParameters`. */
 export function peekParameter(
   name: string,
   query: string,
@@ -139,7 +133,7 @@ export function decodePercent(text: string): Buffer {
   return Buffer.from(bytes, 'latin1')
 }
 
-/** The expiry of a value with this time to live. Without one, its keyspace decides. */
+/** The expiry time for this time to live. Without one, the keyspace's default applies. */
 export function expiryAfter(ttlMs: number | undefined, wallMs: number): number {
   if (ttlMs === undefined) return DEFAULT_EXPIRY
   return Number.isFinite(ttlMs) ? Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX) : 0

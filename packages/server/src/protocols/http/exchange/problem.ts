@@ -1,6 +1,5 @@
 import { CassioError, type ErrorCode, errorToWire } from '@cassiopeia/protocol'
 
-/** The HTTP status for each error code. */
 const STATUSES: Readonly<Record<ErrorCode, number>> = Object.freeze({
   CASSIO_UNAVAILABLE: 503,
   CASSIO_TIMEOUT: 504,
@@ -95,7 +94,7 @@ export function problemOf(error: unknown): HttpProblem {
   if (error instanceof CassioError) {
     const { message, code, ...details } = errorToWire(error)
     const { advice } = error
-    // A load balancer takes 503 for a fault of the node.
+    // A user's limit gets 429, because a load balancer would treat 503 as a fault of the node.
     const status = error.userLimit === undefined ? STATUSES[code] : 429
     const headers: Headers =
       // A request that may have been applied must not be repeated automatically.

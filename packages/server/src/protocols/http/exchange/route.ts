@@ -7,7 +7,7 @@ export type Method = 'GET' | 'HEAD' | 'POST' | 'PUT' | 'PATCH' | 'DELETE' | 'OPT
 /** A JSON schema, as in OpenAPI 3.1. */
 export type Schema = Readonly<Record<string, unknown>>
 
-/** A header that is required or is not text. */
+/** Describes a header that is required or is not text. Other headers need only a string. */
 export interface HeaderDoc {
   readonly doc: string
   readonly type?: 'integer'
@@ -31,20 +31,16 @@ export interface Route<P extends Parameters = Parameters> {
   readonly path: string
   readonly summary: string
   readonly parameters: P
-  /** Set if `ROUTE_NEEDS` suggests a write, but only the request's content can tell. */
+  /** Overrides the use that `ROUTE_NEEDS` implies, if only the body shows whether it writes. */
   readonly use?: KeyUse
   /** The other headers that the route supports, from HTTP or another protocol. */
   readonly headers?: Readonly<Record<string, string | HeaderDoc>>
   /** Headers of every answer, also of a refusal that comes before `run`. */
   readonly commonHeaders?: () => Readonly<Record<string, string | number>>
   readonly body?: Readonly<Record<string, Schema>>
-  /** Whether the request must have a body. */
   readonly needsBody?: boolean
   readonly answers: Readonly<Record<number, AnswerDoc>>
-  /**
-   * Whether the route is omitted from the description of the API. This is so for pages, and for
-   * routes that other products define.
-   */
+  /** Omits the route from the OpenAPI description: for pages, and routes of other products. */
   readonly isHidden?: boolean
   run(exchange: Exchange, parameters: ParameterValues<P>): Promise<void> | void
 }

@@ -7,7 +7,7 @@ import type { Exchange } from './exchange'
 import { CallerGone } from './http-session'
 import { decodePercent, type Parameter } from './parameters'
 
-/** How long a body waits for memory before it is refused. */
+/** How long a request's body may wait for memory before it is refused. */
 const WAIT_MS_MAX = 5_000
 const TIMEOUT_MAX_MS = 600_000
 
@@ -34,16 +34,16 @@ export interface Received {
   readonly deadlineMs: number
 }
 
-/** Functions that several routes use. */
+/** What the routes share: deadlines, and memory and time for bodies and pages of lists. */
 export class HttpServices {
   private readonly bodies: RequestBudget
   private readonly slices: TimeSlices
 
   constructor(readonly node: NodeContext) {
     const { timers, time, turnClock } = node.transport
-    // Bodies cannot count against the key service's budget for changes. A body holds its memory for
-    // as long as its client takes to send it, so a few slow uploads would stop all writes of the
-    // node, also those by Redis. The waits for both budgets come out of the request's one timeout.
+    // Bodies have their own budget, apart from the key service's budget for writes. A body holds
+    // its memory for as long as its client takes to send it, so a few slow uploads would stop all
+    // writes of the node, also those by Redis. Both waits count against the request's one timeout.
     const { httpBodies } = node.settings.memory.limits
     this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
     this.slices = new TimeSlices(timers, time, turnClock, node.transport)
@@ -77,8 +77,8 @@ export class HttpServices {
 
   /**
    * Reads the whole body. Each part is counted against the budget only when it has arrived, so slow
-   * clients do not block others. A part waits for memory only up to a time limit, because bodies of
-   * which a part has arrived could otherwise wait for each other forever.
+   * clients do not block others. A part waits for memory only up to a time limit, because
+   * half-received bodies could otherwise wait for each other forever.
    * @param timeoutMs The time limit for the request. It counts from the end of the body, less the
    *   time for which parts have waited for memory.
    * @throws CassioError CASSIO_OVERLOADED; as `Exchange.body`.
@@ -107,7 +107,7 @@ export class HttpServices {
   }
 }
 
-/** Returns the level that a request names, or else that of its keyspace. */
+/** Returns the consistency level that a request names, or else its keyspace's default. */
 export function levelOf(
   { keyspace }: Exchange,
   given: ConsistencyLevel | undefined,
@@ -116,7 +116,7 @@ export function levelOf(
 }
 
 /**
- * Returns the key at the end of the path, with the 18 bytes of its keyspace.
+ * Returns the key at the end of the path, with its keyspace's internal prefix of 18 bytes.
  * @throws HttpProblem, CassioError
  */
 export function keyIn(exchange: Exchange): Buffer {

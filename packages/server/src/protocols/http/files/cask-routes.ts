@@ -3,8 +3,8 @@ import type { FileServices } from './file-services'
 import { findFile, receiveFile, sendFile } from './file-transfer'
 
 /**
- * The same files for programs that were written for Cask. It names files `sha1:` followed by their
- * SHA-1. In Cask, `/local/` is the storage of a single node; here every node can read all files.
+ * Serves files to programs that were written for the file store Cask. Cask names a file `sha1:`
+ * plus its SHA-1. Its `/local/` is the storage of one node; here every node can read all files.
  *
  * @see https://github.com/thraxil/cask
  */

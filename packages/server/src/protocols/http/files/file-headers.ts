@@ -13,9 +13,9 @@ const BYTES = 'application/octet-stream'
 const SHOWN = /^(?!.*xml)(image\/(?!svg)|audio\/|video\/|text\/plain\b|application\/pdf\b)/i
 
 /**
- * Browsers put the files that they display into a page of their own, with a player or a viewer. The
- * page may load the file and nothing else. It would not work in a sandbox, which other answers
- * have.
+ * The Content-Security-Policy for files that browsers display. A browser wraps such a file in its
+ * own page, with a player or viewer. That page may load the file and nothing else. It would not
+ * work with the `sandbox` directive that other answers have.
  */
 const SHOWN_POLICY = [
   "default-src 'none'",
@@ -26,13 +26,13 @@ const SHOWN_POLICY = [
   "frame-ancestors 'none'",
 ].join('; ')
 
-/** @param file With the name and the type from its latest upload that had them. */
+/** Returns the headers for a file. Name and type come from the latest upload that had them. */
 export function fileHeaders({ sha256, record }: FoundFile): Headers {
   const { type, name } = record
   const isShown = SHOWN.test(type)
   const disposition = {
     type: isShown ? 'inline' : 'attachment',
-    // Clients interpret other characters differently. The header also contains the name in UTF-8.
+    // Clients disagree about other characters than ASCII. The header also has a UTF-8 name.
     fallback: name.replaceAll(/[^\x20-\x7e]/g, '?'),
   }
   return {

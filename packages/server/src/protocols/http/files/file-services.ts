@@ -6,10 +6,10 @@ import type { HttpServices } from '../exchange/services'
 /** An upload keeps up to five chunks in memory; a download three, and one in its socket. */
 const TRANSFER_BYTES = Object.freeze({ uploads: 2.5 * 1024 * 1024, downloads: 2 * 1024 * 1024 })
 
-/** A download that reads eight chunks ahead from a bucket counts as this many. */
+/** A download from an S3 bucket reads eight chunks ahead, so it counts as this many. */
 const BUCKET_DOWNLOAD_WEIGHT = 3
 
-/** Functions that several routes for files use. */
+/** Limits concurrent uploads and downloads by the memory that they need. */
 export class FileServices {
   readonly files: Files
   private readonly busy = { uploads: 0, downloads: 0 }

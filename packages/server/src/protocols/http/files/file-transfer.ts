@@ -13,7 +13,7 @@ import { fileHeaders, partOf } from './file-headers'
 import type { FileServices } from './file-services'
 import { isForm, readForm } from './read-form'
 
-/** `curl --data-binary` sends this type for everything. */
+/** `curl --data-binary` sends this type for everything, so it counts as no type. */
 const UNSAID = 'application/x-www-form-urlencoded'
 
 /**
@@ -49,7 +49,7 @@ export function receiveFile(
   })
 }
 
-/** The client does not wait for this. If it fails, `Files.sweep` removes the chunks later. */
+/** Cancels in the background. If that fails, `Files.sweep` removes the chunks later. */
 function cancel(writer: FileWriter): void {
   writer.cancel().catch(() => {})
 }

@@ -4,7 +4,6 @@ import { CallerGone } from '../exchange/http-session'
 import { INVALID } from '../exchange/parameters'
 import { HttpProblem } from '../exchange/problem'
 
-/** The file that a form contains. */
 export interface FormFile {
   readonly type: string
   readonly name: string
@@ -112,19 +111,15 @@ export async function readForm<Result>(
 }
 
 /**
- * Returns the type of a file in a form. Forms treat a part without a type as plain text, and
- * Python's `requests` sends files without one. In that case the file's extension is a better
- * indication.
+ * Returns the type of a file in a form. A part without a type counts as plain text, and Python's
+ * `requests` sends files without one. So for plain text the file's extension decides.
  */
 function typeIn(type: string, name: string): string {
   const { lookup } = require('mrmime') as typeof import('mrmime')
   return type === 'text/plain' ? (lookup(name) ?? type) : type
 }
 
-/**
- * Browsers and curl encode a quotation mark in a name as %22. Apart from line breaks, they encode
- * nothing else.
- */
+/** Decodes a file name. Browsers and curl escape only quotes (as %22) and line breaks. */
 function nameIn(name: string | undefined): string {
   return (name ?? '').replaceAll('%22', '"')
 }

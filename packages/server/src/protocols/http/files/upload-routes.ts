@@ -145,13 +145,11 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     if (record === undefined) throw noUpload()
     checkOffset(wanted, offsetOf(record))
     const earlier = kept.take(id)
-    // Take over the upload only after the offset is checked, because another request may still be
-    // writing to it.
+    // Take over only after checking the offset: another request may still write to this upload.
     const writer = earlier?.goesOn(record) ? earlier : await files.resume(id, 'end')
     if (writer === undefined) throw noUpload()
     if (!(writer instanceof FileWriter)) return ended(record.size, writer)
-    // An earlier request may have stored more in the meantime, even though its connection was
-    // interrupted.
+    // An earlier request whose connection broke may have stored more in the meantime.
     checkOffset(wanted, writer.position)
     try {
       for await (const part of exchange.parts()) await writer.write(part)
@@ -189,8 +187,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   }
 
   const hidden = { parameters: {}, answers: {}, isHidden: true } as const
-  // POST can stand for PATCH and DELETE: Java's own client lacks PATCH, and some proxies block
-  // both.
+  // POST can stand for PATCH and DELETE: Java's client lacks PATCH, and some proxies block both.
   const disguised = route({
     ...hidden,
     method: 'POST',
@@ -303,7 +300,6 @@ export class KeptWriters {
     this.kept.setNewest(writer.id.toString('hex'), writer)
   }
 
-  /** Removes and returns the writer of an upload. */
   take(id: Buffer): FileWriter | undefined {
     return this.kept.take(id.toString('hex'))
   }

@@ -35,10 +35,9 @@ const ATOMIC_MAX = 1_024
 const AT_ONCE = 128
 const READS_AT_ONCE = 16
 
-/** One line of a batch. */
 interface Operation {
   readonly do: 'get' | 'set' | 'delete'
-  /** It gets the 18 bytes of its keyspace once all lines are parsed. */
+  /** The keyspace's internal prefix is added once all lines are parsed. */
   key: Buffer
   /** The new value, for 'set' and 'delete'. */
   readonly next?: StoredValue | null
@@ -91,7 +90,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       }
       exchange.begin(200, { 'Content-Type': JSON_LINES })
       const level = levelOf(exchange, consistency)
-      // This is a function of its own, so that the values are not kept while the client reads.
+      // A separate function, so that the values can be freed while the client reads the answer.
       const runSome = async (some: readonly Operation[]): Promise<void> => {
         exchange.checkAgain()
         const results = await Promise.all(
@@ -146,8 +145,8 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
 }
 
 /**
- * Checks the size of an atomic batch's values before it commits. Its lines may name a key many
- * times.
+ * Checks the size of the values that an atomic batch reads, before it commits. They can be huge,
+ * because its lines may read one key many times.
  * @throws CassioError
  */
 function checkAnswer(exchange: Exchange, bytes: number): void {
@@ -178,10 +177,7 @@ const RESULT_LINE = Object.freeze({
   },
 })
 
-/**
- * Splits a batch into groups whose operations may run at the same time. No group has two operations
- * on the same key.
- */
+/** Splits a batch into groups that may run concurrently. No group has the same key twice. */
 function* inTurns(operations: readonly Operation[]): Generator<readonly Operation[], void> {
   let some: Operation[] = []
   let reads = 0

@@ -19,7 +19,7 @@ import { beginsWith, folderOf, KEY_TYPES, type SurveyedKey, sumUp, surveyCell } 
 
 const READ_DEFAULT = 1_000
 const ENTRIES_DEFAULT = 100
-/** Each key is compared with each excepted prefix. */
+/** Limits the prefixes in `except`, because each key is compared with each of them. */
 const EXCEPTED_MAX = 16
 const NO_BYTES = Buffer.alloc(0)
 
@@ -44,13 +44,13 @@ const SELECTION = {
   timeout: TIMEOUT,
 } as const satisfies Parameters
 
-/** Where a scan continues. Its bytes lack those of the keyspace. */
+/** Where a scan continues. Its key has no keyspace prefix. */
 interface Cursor {
-  /** Counted from the keyspace's first one; 0 in the order of keys. */
+  /** Counted from the keyspace's first partition. Always 0 when scanning in key order. */
   readonly partition: number
   /** The last key that was read; empty at the beginning of a partition. */
   readonly after: Buffer
-  /** Whether `after` is a prefix whose keys are all skipped. Only in the order of keys. */
+  /** Whether `after` is a prefix whose keys are all skipped. Only used in key order. */
   readonly isPrefix: boolean
 }
 
@@ -115,7 +115,7 @@ export function browseRoutes(services: HttpServices): readonly Route[] {
         const entry = folder ? { folder: keyNotation(folder) } : entryOf(each, parameters)
         entries.push({ ...entry, cursor: formatCursor(last) })
       }
-      // The next page begins after a folder that was returned, however many keys it has.
+      // The next page skips the remaining keys of a folder that this page has returned.
       if (next !== undefined && last?.isPrefix && beginsWith(next.after, last.after)) next = last
       exchange.sendJson(200, { entries, read: page.read, cursor: next && formatCursor(next) })
     },

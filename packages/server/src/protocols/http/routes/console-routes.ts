@@ -28,7 +28,7 @@ export function consoleRoutes(): readonly Route[] {
           200,
           {
             'Content-Type': 'text/html; charset=utf-8',
-            // A page cannot set this directive in its own HTML.
+            // `frame-ancestors` has no effect in a page's own HTML, so it must be a header.
             'Content-Security-Policy': `${page.policy}; frame-ancestors 'none'`,
             'Cross-Origin-Opener-Policy': 'same-origin',
             'Referrer-Policy': 'no-referrer',
@@ -40,10 +40,7 @@ export function consoleRoutes(): readonly Route[] {
   ]
 }
 
-/**
- * Reads the page's policy. The build writes it into the page, because it knows the hashes of the
- * script and the styles.
- */
+/** Extracts the Content-Security-Policy that the build wrote into the page with its hashes. */
 function policyOf(page: string): string {
   const [, policy] =
     /<meta http-equiv="Content-Security-Policy" content="([^"]+)">/.exec(page) ?? []

@@ -95,7 +95,7 @@ export function itemRoutes(services: HttpServices, redis: RespGateway): readonly
     async run(exchange, parameters) {
       const { from, limit = PAGE_ITEMS_DEFAULT, item, reverse = false } = parameters
       const level = levelOf(exchange, parameters.consistency)
-      // An empty cursor means the beginning: clients that read pages in a loop begin with it.
+      // An empty cursor means the beginning, so that a client's paging loop can start with it.
       const params: ItemsParams = {
         key: keyIn(exchange),
         level: consistencyName(level),
@@ -145,7 +145,7 @@ export function itemRoutes(services: HttpServices, redis: RespGateway): readonly
   return [get, groups]
 }
 
-/** Returns the items of a page that has only this one; none if it does not exist. */
+/** Looks up one item. Returns a list with just that item, or an empty list. */
 async function findItem(
   commands: ItemCommands,
   type: CollectionType,

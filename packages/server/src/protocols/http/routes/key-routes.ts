@@ -67,8 +67,8 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     async run(exchange, { consistency, timeout, json }) {
       const key = keyIn(exchange)
       const deadlineMs = services.deadlineMs(timeout)
-      // This is a function of its own, because a waiting function keeps all its variables. So the
-      // value is not kept in memory, and is read again when there is space for it.
+      // A separate function, because a suspended function keeps all its variables. This way the
+      // value is not kept in memory while the request waits, and is read again when there is space.
       const sendIfItFits = async () => {
         const level = consistency === SERIAL ? SERIAL : levelOf(exchange, consistency)
         const found = await collections.read(key, level, deadlineMs)
@@ -170,7 +170,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
 
   function writeCondition(exchange: Exchange, key: Buffer) {
     const when = conditionOf(exchange.header('if-match'), exchange.header('if-none-match'))
-    // The outcome shows whether the key has a value, and which version.
+    // A condition also needs 'read': its outcome reveals whether the key has a value, and which.
     if (when !== undefined) {
       exchange.guard('write', () =>
         exchange.login.checkKey('read', `${exchange.what} with a condition`, key),

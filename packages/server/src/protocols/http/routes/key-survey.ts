@@ -20,13 +20,13 @@ import { sizeOfSmall } from '../../../services/keys/items-call'
 export const KEY_TYPES = ['value', 'hash', 'list', 'set', 'sortedSet', 'stream', 'lock'] as const
 export type KeyType = (typeof KEY_TYPES)[number]
 
-/** The name of a lock's first field lies within this many bytes of its value. */
+/** The field name 'entries' of a lock lies within the first this many bytes of its value. */
 const LOCK_HEAD_BYTES = 32
-/** A page's sums name only this many keys outside folders, the largest ones. */
+/** The summary of a page names only this many keys outside folders, the largest ones. */
 const LARGEST_KEYS = 20
 
 export interface SurveyedKey {
-  /** Without the bytes of its keyspace. */
+  /** Without its keyspace's internal prefix. */
   readonly key: Buffer
   readonly type: KeyType
   /** The size of the key and its value, in one replica and without compression. */
@@ -78,10 +78,7 @@ function isLockEntry(entry: unknown): boolean {
   return hasTimes && typeof id === 'string' && (kind === 'alone' || kind === 'shared')
 }
 
-/**
- * Returns the key up to and including its first separator after the prefix; undefined if there is
- * none.
- */
+/** Returns the key up to and including the first separator after the prefix, if there is one. */
 export function folderOf(key: Buffer, prefixBytes: number, separators: Buffer): Buffer | undefined {
   if (separators.length === 0) return undefined
   for (let at = prefixBytes; at < key.length; at += 1) {

@@ -146,7 +146,7 @@ function nameIn({ pathVariables }: Exchange): string {
   return decodePercent(pathVariables.name ?? '').toString('utf8')
 }
 
-/** Answers have these as null without datacenters, and callers may send them back. */
+/** Drops null `factors` and `home`, which callers may copy from answers without datacenters. */
 function withoutNullReplicas({ factors, home, ...rest }: Fields): Fields {
   return { ...rest, factors: factors ?? undefined, home: home ?? undefined }
 }

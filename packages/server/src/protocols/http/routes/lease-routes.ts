@@ -2,7 +2,7 @@ import type { LeasesAnswer } from '@cassiopeia/protocol'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, TIMEOUT } from '../exchange/services'
 
-/** `GET /v1/leases`: the list of `cassio leases`. */
+/** `GET /v1/leases`: the same list as `cassio leases`. */
 export function leaseRoutes(services: HttpServices): readonly Route[] {
   const list = route({
     method: 'GET',

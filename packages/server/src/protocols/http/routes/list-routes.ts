@@ -80,20 +80,19 @@ export function listRoutes(services: HttpServices): readonly Route[] {
       const bounds = { ...(prefix && { prefix }), ...(from && { from }), ...(to && { to }) }
       const first = isByKey ? 0 : keyspace.number * 2 ** node.view.table.partitionBits
       let cursor: ScanCursor | undefined = { partition: first }
-      // An empty key means the beginning: clients that list pages in a loop begin with it.
+      // An empty key means the beginning, so that a client's paging loop can start with it.
       if (after !== undefined && after.length > 0) {
         cursor = { partition: isByKey ? 0 : partitionIn(services, after), afterKey: after }
       }
       let left = limit
-      // This is a function of its own, so that a page is not kept while the client reads its lines.
+      // A separate function, so that a page can be freed while the client reads its lines.
       const sendPage = async (at: ScanCursor): Promise<void> => {
         const limit = Math.min(left, PAGE_CELLS_MAX)
         const params: ScanParams = { ...at, ...bounds, level, keysOnly, packed: true, limit }
         const method = isByKey ? 'scan-by-key' : 'scan'
         const read = () => node.call(method, params, services.deadlineMs(timeout), exchange.login)
         const page = (await services.readPage(exchange, read)) as PackedScanPage
-        // The answer begins only after the first page was read, so that earlier errors have their
-        // own status.
+        // The answer begins after the first page is read, so that early errors get their status.
         if (!exchange.isAnswered) exchange.begin(200, { 'Content-Type': JSON_LINES })
         cursor = exchange.isHead ? undefined : page.next
         const lines = exchange.isHead ? [] : linesOf(page.cells, keysOnly, left, json)

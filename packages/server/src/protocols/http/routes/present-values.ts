@@ -19,8 +19,9 @@ export interface PresentValuesOptions {
 }
 
 /**
- * `GET /v1/watch?values=present`: all values, then their changes. The node keeps a mirror for as
- * long as a client follows it. That closes gaps by itself, so clients get only the differences.
+ * `GET /v1/watch?values=present`: sends all values, then their changes. The node keeps a mirror (a
+ * local copy of the keys) while a client follows it. If the watch misses changes, the mirror scans
+ * again by itself, so clients get only the differences and see no gaps.
  */
 export class PresentValues {
   private readonly mirrors: NodeMirrors

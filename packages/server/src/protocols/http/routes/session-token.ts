@@ -15,17 +15,18 @@ import type { NodeContext } from '../../../services/keys/node-context'
 /** How long a browser stays logged in. */
 export const LOGIN_MS = 12 * 3_600_000
 /**
- * The owner of sessions that began with a `cassio1.` token; no user can have this name. Their
- * logouts must not use up the space for those of the root user.
+ * The owner of sessions that began with an older `cassio1.` token. No user can have this name.
+ * Revoked ids are limited per owner, and these logouts must not use up the root user's share.
  */
 const HTTP_TOKENS = 'cassio1 tokens'
 
 /**
- * Returns the token for the cookie of a browser that has logged in. It contains the id of a
- * session, which the logout revokes. So a logout ends this cookie on all nodes, and not a token
- * that was pasted into the login form, which programs may use too.
+ * Returns the token for the cookie of a browser that has logged in. It contains a session id, which
+ * the logout revokes. So a logout ends this cookie on all nodes, but not a token that was pasted
+ * into the login form, which programs may use too.
  *
- * Earlier releases would refuse such a token, so below their level it has no session.
+ * Earlier releases would refuse such a token, so there is no session id until the cluster reaches
+ * `FeatureLevel.browserSessions`.
  * @param given What the browser has logged in with. The cookie never outlives a given token.
  */
 export function sessionToken(node: NodeContext, login: Login, given: string): string {

@@ -8,7 +8,6 @@ import { HttpProblem, problemOf } from '../exchange/problem'
 import type { HttpServices } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
 
-/** The parameters that most routes of SQL have. */
 export interface SqlParameters {
   readonly timeout?: string
   readonly after?: string
@@ -19,20 +18,20 @@ export interface SqlParameters {
 interface ResumableSubscription {
   readonly user: string
   readonly name: string
-  /** Kept as JSON, because parts of the URL would keep all of it in memory. */
+  /** Kept as JSON, because substrings of the URL would keep the whole URL in memory. */
   readonly tables: string | undefined
 }
 
-/** Twice what a transaction may write. */
+/** Twice the size that an SQL transaction may write. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024
 const TIMEOUT_MS = 10_000
-/** The ids of this many subscriptions are remembered: those that were used last. */
+/** The most subscription ids that are remembered. The least recently used are dropped. */
 const IDS_MAX = 20_000
-/** The limit for the prefixes of their tables. */
+/** The limit for the `tables` of all remembered subscriptions together. */
 const IDS_BYTES_MAX = 8 * 1024 * 1024
 const WRITE_BYTES = 256 * 1024
 
-/** Passes HTTP requests to the node's view, and sends its answers. */
+/** Passes HTTP requests to the node's SQL view (its copy in SQLite), and sends the answers. */
 export class SqlAnswers {
   private readonly ids = new BoundedMap<ResumableSubscription>({
     entriesMax: IDS_MAX,
@@ -45,7 +44,7 @@ export class SqlAnswers {
     private readonly sql: () => SqlService,
   ) {}
 
-  /** Reads a request. @param read Makes the view's parameters of the body. */
+  /** Reads a request. @param read Converts the body to parameters for `SqlService`. */
   async receive(
     exchange: Exchange,
     { timeout, after, table }: SqlParameters,
@@ -76,9 +75,7 @@ export class SqlAnswers {
     }
   }
 
-  /**
-   * Returns what the view needs to resume a subscription. The id is empty if it is another user's.
-   */
+  /** Returns the parameters that resume a subscription. Another user's id becomes empty. */
   resumeParamsOf(exchange: Exchange, id: string): object {
     const known = this.ids.get(id)
     return known?.user === exchange.login.user
@@ -125,7 +122,7 @@ export class SqlAnswers {
         if (events.length === 0) await new Promise<void>((resolve) => (wake = resolve))
       }
       if (exchange.isOver) throw new CallerGone()
-      // Clients give up after an error. When the node stops they should try again instead.
+      // Clients give up after an error line, so a stopping node sends none and they try again.
       if (error === undefined || error.code === 'CASSIO_CLOSED') exchange.end()
       else exchange.end(`${JSON.stringify({ error: error.message })}\n`)
       stream.close()
@@ -134,7 +131,7 @@ export class SqlAnswers {
     }
   }
 
-  /** Corrosion's clients parse it as a UUID. */
+  /** Returns a subscription id in the form of a UUID, which Corrosion's clients require. */
   private newId(): string {
     const hex = this.services.node.transport.random.bytes(16).toString('hex')
     return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-')

@@ -10,8 +10,9 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Parses the bodies of SQL requests: Corrosion's JSON, or SQL text, which never begins like JSON.
- * Pure. All functions throw CassioError CASSIO_INVALID.
+ * Parses the bodies of SQL requests: the JSON format of Corrosion (a replicated SQLite whose
+ * clients work here), or SQL text, which never begins like JSON. Pure. All functions throw
+ * CassioError CASSIO_INVALID.
  */
 
 const FORMS = '"SQL", ["SQL", [1, 2]], ["SQL", {":name": 1}] or {"query": "SQL", "params": [1]}'
@@ -63,7 +64,7 @@ function statementOf(json: unknown): SqlStatement {
   throw invalid(`a statement must be ${FORMS}`)
 }
 
-/** A list of bytes is a BLOB. Other lists and objects are their JSON, as text. */
+/** Converts JSON to a parameter: a list of bytes to a BLOB, other lists and objects to text. */
 function parameterOf(json: unknown): SqlParameter {
   if (typeof json !== 'object' || json === null) return json as SqlParameter
   const isByte = (each: unknown) => typeof each === 'number' && (each & 0xff) === each

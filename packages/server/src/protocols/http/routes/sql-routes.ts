@@ -56,7 +56,7 @@ const EVENTS = {
   headers: { 'Corro-Query-Id': 'The id with which the same user can resume at this node.' },
 }
 
-/** SQL, with the routes and formats of Corrosion, and the schema. */
+/** The routes for SQL and its schema. They follow the API of Corrosion, a replicated SQLite. */
 export function sqlRoutes(services: HttpServices, sql: () => SqlService): readonly Route[] {
   const answers = new SqlAnswers(services, sql)
   const routes = [
@@ -172,7 +172,7 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
   ]
   return routes.map((each) => ({
     ...each,
-    // `SqlService` asks the guards, so that their errors get Corrosion's fields.
+    // `SqlService` calls `checkRequest` itself, so that those errors get Corrosion's fields.
     use: 'none',
     async run(exchange, parameters) {
       try {

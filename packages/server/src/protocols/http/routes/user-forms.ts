@@ -125,7 +125,7 @@ export function rulesOf(fields: Fields, schema: { readonly properties: object })
   return rules
 }
 
-/** `parseEdit` checks the numbers. */
+/** The numbers are validated later, by `parseEdit`. */
 function limitRuleOf(limits: unknown): UserRule {
   if (!isObject(limits)) throw invalid('limits must be like {"connections": 10}')
   checkNames(limits, LIMIT_NAMES)

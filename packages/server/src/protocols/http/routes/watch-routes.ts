@@ -31,7 +31,6 @@ import type { PresentValues } from './present-values'
 const HEARTBEAT_MS = 5_000
 const BATCH_BYTES_MAX = 1024 * 1024
 
-/** How events are formatted. */
 interface EventFormat {
   readonly json: JsonForm
   line(event: string, data: object, cursor?: string): string
@@ -109,7 +108,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         exchange.end()
         return
       }
-      // Without a cluster the client would wait in vain, so this throws.
+      // The getter throws if the cluster has not formed, where the client would wait in vain.
       node.view
       const writing = eventFormatFor(exchange.hasEvents, jsonForm(parameters.json))
       const given = parameters.consistency && ConsistencyLevel[parameters.consistency]
@@ -167,12 +166,12 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
     const sleeper = new Sleeper(timers)
     const wake = () => sleeper.wake()
     for (;;) {
-      // Meanwhile the events wait in the watcher, which shares them with other watchers.
+      // While this waits for memory, the events stay in the watcher, shared with other watchers.
       if (watcher.backlogBytes > 0) {
         await exchange.untilMemoryFor(Math.min(watcher.backlogBytes, BATCH_BYTES_MAX))
       }
       await exchange.write(format(watcher.take(BATCH_BYTES_MAX)))
-      // The next write ends the watch if it is no longer permitted.
+      // A change of permissions wakes the loop, so that the next write ends a forbidden watch.
       exchange.onPermissions = wake
       await watcher.untilReady(sleeper, HEARTBEAT_MS)
     }

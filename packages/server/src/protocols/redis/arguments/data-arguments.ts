@@ -12,7 +12,7 @@ const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i
 const NOT_ZERO = /^[^e]*[1-9]/i
 const INFINITE = /^([+-]?)inf(inity)?$/i
 
-/** Larger indexes and counts have the same effect as this one. */
+/** Indexes and counts are clamped to this value. Larger ones would have the same effect. */
 const INDEX_MAX = 2 ** 32
 const CURSOR_MAX = 2n ** 64n - 1n
 

@@ -11,9 +11,8 @@ const INTEGER_MIN = -(2n ** 63n)
 /**
  * Parses the time at which a key expires. Pure.
  *
- * @param command In lower case, for the error.
- * @returns milliseconds since the Unix epoch, at most `EXPIRY_MS_MAX`; negative for times before
- *   1970.
+ * @param command The command's name in lower case, for the error message.
+ * @returns milliseconds since the Unix epoch, at most `EXPIRY_MS_MAX`; negative before 1970.
  * @throws ReplyError if the text is not an integer, or if the time does not fit into 64 bits.
  */
 export function parseExpiryMs(

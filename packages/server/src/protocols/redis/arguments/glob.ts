@@ -6,7 +6,7 @@ import { ownRefusal } from '@cassiopeia/protocol'
  */
 export const PATTERN_BYTES_MAX = 1023
 
-/** The objects of a pattern take this much memory, besides the contents of their arrays. */
+/** The memory overhead of a compiled pattern, besides the contents of its arrays. */
 const OBJECT_BYTES = 1024
 
 const STAR = 42
@@ -31,12 +31,12 @@ export class Glob {
   /** Every match begins with these bytes. */
   readonly prefix: Buffer
   /**
-   * The steps of `matches` for each byte of a key of any length. It is 0 unless something follows a
-   * `*`, because other patterns are decided within their own length.
+   * The cost of `matches` per byte of a key. It is 0 unless something follows a `*`, because for
+   * other patterns the cost is bounded by the pattern's length, however long the key is.
    */
   readonly searchSteps: number
   private readonly words: number
-  /** For each byte, `words` words: the positions in the pattern that this byte matches. */
+  /** For each byte value, a bitmap of `words` words: the pattern positions that it matches. */
   private readonly positions: Int32Array
   /** The positions at which a `*` may skip bytes. */
   private readonly stars: Int32Array
@@ -79,7 +79,7 @@ export class Glob {
       at += 1
     }
     this.end = position
-    // A part of Node's pool would keep all 8 KiB of it for as long as a subscription lasts.
+    // Not from Node's buffer pool: a slice would keep 8 KiB alive while a subscription lasts.
     this.prefix = Buffer.alloc(prefix.length)
     this.prefix.set(prefix)
     this.searchSteps = (firstStar ?? position) < position ? this.words : 0
@@ -93,7 +93,7 @@ export class Glob {
     const { words, positions, stars, state, end } = this
     state.fill(0)
     state[0] = 1
-    // Without a search, one byte after the pattern's end decides for all further ones.
+    // If nothing follows a `*`, key bytes beyond `end + 1` cannot change the result.
     const length = this.searchSteps === 0 ? Math.min(key.length, end + 1) : key.length
     for (let i = 0; i < length; i += 1) {
       const row = key[i]! * words
@@ -112,8 +112,8 @@ export class Glob {
   }
 
   /**
-   * Reads a set, from the byte after its opening bracket. A set without a closing bracket ends with
-   * the pattern.
+   * Parses a set such as `[a-z]`, starting after its `[`, and returns the offset after its `]`. A
+   * set without a closing bracket ends with the pattern.
    */
   private readSet(pattern: Buffer, from: number, position: number): number {
     const isInverted = pattern[from] === CARET

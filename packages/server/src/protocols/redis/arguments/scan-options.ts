@@ -11,7 +11,7 @@ interface ScanOptions {
   readonly type: string | undefined
 }
 
-/** @param args Those of SCAN after the cursor. @throws ReplyError. */
+/** Parses the arguments of SCAN that follow the cursor. @throws ReplyError. */
 export function parseScanOptions(args: readonly Buffer[]): ScanOptions {
   let count = COUNT_DEFAULT
   let glob: Glob | undefined

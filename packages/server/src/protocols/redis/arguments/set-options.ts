@@ -1,7 +1,6 @@
 import { syntaxError } from '@cassiopeia/protocol'
 import { parsePositiveExpiryMs, type TimeUnit } from './expiry-time'
 
-/** The options of SET and GETEX. */
 export interface SetOptions {
   readonly time: GivenTime | undefined
   readonly keepsExpiry: boolean
@@ -12,10 +11,7 @@ export interface SetOptions {
   readonly condition: 'present' | 'absent' | { readonly equals: Buffer } | undefined
 }
 
-/**
- * A time as the client wrote it, not checked yet. GETEX does not check it if the key does not
- * exist.
- */
+/** An unparsed expiry time. GETEX validates the time only if the key exists. */
 export interface GivenTime {
   readonly unit: TimeUnit
   readonly text: Buffer
@@ -25,8 +21,8 @@ const UNITS: readonly string[] = ['EX', 'PX', 'EXAT', 'PXAT']
 const FLAGS = { set: ['KEEPTTL', 'GET', 'NX', 'XX'], getex: ['PERSIST'] } as const
 
 /**
- * Parses the options of a command. Only one of the options that concern time is allowed. If it is
- * given twice, the last one counts. Pure.
+ * Parses the options of SET or GETEX. Only one expiry option is allowed. If that option is
+ * repeated, the last value counts. Pure.
  * @throws ReplyError
  */
 export function parseSetOptions(command: 'set' | 'getex', args: readonly Buffer[]): SetOptions {

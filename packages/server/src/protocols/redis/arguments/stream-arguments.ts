@@ -34,7 +34,7 @@ export const TRIM = block(
 )
 
 /**
- * While streams cannot have the large form, one with `MAXLEN ~` fills at most this share of its
+ * In a cluster without large collections, a stream with `MAXLEN ~` fills at most this share of its
  * size limit. The rest is for entries that are added without MAXLEN. BullMQ adds entries in both
  * ways, and would stop working if the second kind were refused.
  */
@@ -48,7 +48,7 @@ export function wordOf(text: Buffer | undefined): string | undefined {
 }
 
 /**
- * @param defaultSequence The second part of an id that has only the first one.
+ * @param defaultSequence The sequence number to use if the id gives only milliseconds.
  * @throws ReplyError if the text is not an id.
  */
 export function parseIdArgument(text: Buffer, defaultSequence = 0n): StreamId {

@@ -16,18 +16,18 @@ import { TurnLimit } from '../turn-limit'
 import { COMMANDS } from './.'
 
 /**
- * The answers that wait for their commit have at most this many bytes together, so that the link
- * takes them all. An answer that is refused after the commit would leave the outcome unknown.
+ * Limits the total size of the answers that wait for their commit, so that the link can take them
+ * all. If the link refused an answer after the commit, the sender would not know the outcome.
  */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
-/** Answers up to this size are not declined for the sake of others. */
+/** An answer up to this size is exempt from `WAITING_BYTES_MAX`. */
 const SMALL_BYTES = 1024
 const TOO_LARGE = 'the answer is too large to be passed back'
 const NOTHING_DONE: ForwardedAnswer = Object.freeze({ replies: null, messages: [], changed: [] })
 
 /**
- * Executes commands that another node has passed on: see `forwarding.ts`.
- * @throws CassioError. With `applied: 'none'` the other node executes them itself.
+ * Executes commands that another node has forwarded: see `forwarding.ts`.
+ * @throws CassioError. If it has `applied: 'none'`, the sender executes the commands itself.
  */
 export async function runForwarded(
   gateway: RespGateway,
@@ -65,12 +65,12 @@ async function execute(
   const caller = origin === undefined ? here : { ...here, subscribersOf }
   const parts = commands.map((words) => parseCommand(caller, words))
   const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]
-  // A node of an earlier release does not say whether its commands are those of MULTI.
+  // A node of an earlier release does not say whether its commands came from MULTI.
   const isWhole = isTransaction ?? commands.length > 1
   let reservedBytes = 0
   let hasEnded = false
   const reserve = (bytes: number): void => {
-    // A batch may still run the program after its time is up.
+    // A batch of transactions may still run `program` after this request has timed out.
     if (hasEnded) return
     gateway.forwardedAnswerBytes += bytes - reservedBytes
     reservedBytes = bytes
@@ -98,7 +98,7 @@ async function execute(
     return answer
   }
   try {
-    // The client's node applies the rules for its level.
+    // The client's node has already applied the rules of the client's consistency level.
     const level = ConsistencyLevel.QUORUM
     const epoch = epochIn(passed)
     return await gateway.keyService.transact(program, known, { deadlineMs, level, epoch })
@@ -108,7 +108,7 @@ async function execute(
   }
 }
 
-/** A node of an earlier release does not execute declined commands, so only a frame limits it. */
+/** Whether an answer may be sent. An older sender (no `origin`) cannot run declined commands. */
 function fits(gateway: RespGateway, bytes: number, origin: Origin | undefined): boolean {
   if (origin === undefined) return bytes <= VALUE_BYTES_MAX
   if (bytes > gateway.forwardedAnswerBytesMax) return false
@@ -132,7 +132,7 @@ function sizeOf({ replies, messages, changed }: ForwardedAnswer): number {
   return bytes
 }
 
-/** @throws CassioError if this node would refuse a command that the other one has accepted. */
+/** @throws CassioError if this node would refuse a command that the sender has accepted. */
 function parseCommand(caller: Caller, [name, ...args]: readonly Buffer[]) {
   const { spec } = COMMANDS.get(name!.toString('latin1'))!
   try {

@@ -1,10 +1,9 @@
 /**
- * Runs Redis' commands on collections for the SDK's handles. The commands are those of the Redis
- * protocol; only the way to them differs.
+ * Serves the SDK's handles for collections, by running the corresponding Redis commands.
  *
- * A change runs in the rounds of its key under the client's name for it, so a repeat gets the first
- * result. It never becomes a transaction, as a Redis command does that other nodes keep overtaking:
- * a transaction does not record that name.
+ * A change runs as an atomic operation on its key, under an id that the client chose, so a retry
+ * gets the first result. Unlike a contended Redis command, it is never turned into a transaction,
+ * because a transaction does not record that id.
  */
 
 import {
@@ -25,7 +24,7 @@ import { encodeReply, ReplyError } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
 import { COMMANDS } from './.'
 
-/** A read's reply is encoded in one turn and sent in one frame. `get` has the same limit. */
+/** Limits a read's reply, which is encoded in one turn and sent in one frame, as for `get`. */
 const READ_BYTES_MAX = 4 * 1024 * 1024
 /** An item of a hash or a sorted set has two arguments. */
 const ARGUMENTS_MAX = 2 * COMMAND_ITEMS_MAX
@@ -54,7 +53,7 @@ export async function readCollection(
   }
 }
 
-/** Carries out the command 'collection' of the call 'serial'. @throws CassioError. */
+/** Serves the command 'collection' of a client's call 'serial'. @throws CassioError. */
 export async function changeCollection(
   gateway: RespGateway,
   ...[key, command, epoch, run]: Parameters<CollectionChanger>

@@ -73,8 +73,8 @@ const SPECS = [
 ]
 
 /**
- * All commands, by name. The subfolders are the groups of Redis' own manual, and `common/` has what
- * several groups share.
+ * All commands, by name. The subfolders follow the command groups of Redis' manual, and `common/`
+ * has what several groups share.
  */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
   [...SPECS, commandCommand(SPECS)].map((spec) => [spec.name, new Command(spec)]),

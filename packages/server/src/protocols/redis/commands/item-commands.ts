@@ -10,7 +10,7 @@ import type { RespGateway } from '../resp-gateway'
 import { COMMANDS } from './.'
 import { describingGroups } from './streams/stream-info'
 
-/** The commands on single items. Each replies with one value, so their answers are bounded. */
+/** The commands on single items of a collection. Each returns one value, which bounds answers. */
 export const ITEM_COMMAND_NAMES: readonly string[] = [
   ...['HGET', 'HSET', 'HSETNX', 'HDEL'],
   ...['LINDEX', 'LPUSH', 'RPUSH', 'LSET', 'LREM'],
@@ -29,17 +29,17 @@ export interface ItemCommand {
 }
 
 /**
- * Runs Redis commands on one collection, for callers without a Redis connection. The commands are
- * those of the table `COMMANDS`. Their errors become `CassioError`s with the same code and text.
+ * Runs Redis commands from the table `COMMANDS` on one collection, for callers without a Redis
+ * connection. Their errors become `CassioError`s with the same code and text.
  */
 export class ItemCommands {
-  /** @param key The whole key. */
+  /** @param key The key, including its keyspace's prefix. */
   constructor(
     private readonly gateway: RespGateway,
     private readonly key: Buffer,
   ) {}
 
-  /** Checks the commands as those of a Redis client are checked. @throws CassioError. */
+  /** Applies the same guards and size limits as for a Redis client. @throws CassioError. */
   check(commands: readonly ItemCommand[], login: Login, keyspace: ClientKeyspace): void {
     const { argumentBytesMax } = this.gateway.limitsFor(true)
     const caller = { gateway: this.gateway, login }
@@ -118,7 +118,7 @@ function specOf({ name, args }: ItemCommand): CommandSpec {
   return spec
 }
 
-/** Bytes are copied, because a reply may refer to the store's memory. */
+/** Converts a reply. Bytes are copied, because a reply may point into the store's memory. */
 function itemReplyOf(reply: Reply): ItemReply {
   if (reply instanceof ReplyError) throw reply
   if (Buffer.isBuffer(reply)) return Buffer.from(reply)

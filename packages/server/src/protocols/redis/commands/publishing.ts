@@ -81,7 +81,7 @@ export const PUBLISHING_COMMANDS: readonly CommandSpec[] = [
     summary: "Sends a message to a channel's subscribers on all nodes. Returns their number.",
     run: ({ gateway, level, writer }, [channel, message]) => {
       checkChannelSize(channel!)
-      // A subscriber must find the changes that the message announces.
+      // Wait for this client's earlier writes, so that a subscriber can read what is announced.
       return writer.afterKeys(() => gateway.publish(channel!, message!, isLocalLevel(level)))
     },
   },
@@ -114,14 +114,14 @@ function subscribing(
     summary,
     run: (session, names) => {
       const { channels, keyspaceEvents, remoteSubscribers } = session.gateway
-      // EXEC goes on after its client has left, whose subscriptions would then never end.
+      // EXEC continues after its client has left. A subscription made now would never end.
       if (session.closed) return null
       const isFirst = session.subscriptions === 0
       const had = session.subscribed?.[kind]
       const added = names.filter((each) => had?.has(each.toString('latin1')) !== true)
       const counts = channels.subscribe(session, kind, names)
       const replies = new MultipleReplies(names.map((each, i) => new Push([name, each, counts[i]])))
-      // The subscription is confirmed when no message and no change can be missed any more.
+      // Confirm the subscription only once no message and no key change can be missed.
       const announced = isFirst ? remoteSubscribers.announce() : undefined
       const aboutKeys = names.filter((each) => channels.isAboutKeys(each.toString('latin1')))
       const isAboutKeys = aboutKeys.length > 0
@@ -130,7 +130,7 @@ function subscribing(
       return Promise.all([announced, isAboutKeys && keyspaceEvents.begin(aboutKeys)]).then(
         () => replies,
         (error: unknown) => {
-          // The client must not be left with a subscription of which it knows nothing.
+          // The client gets an error, so it must not remain subscribed.
           for (const each of added) channels.unsubscribe(session, kind, each.toString('latin1'))
           session.writer.dropHeldMessages()
           throw error

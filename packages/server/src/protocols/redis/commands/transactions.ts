@@ -38,7 +38,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
       const { transaction, watched } = session
       // A stray EXEC leaves the keys watched.
       if (transaction === undefined && args.length === 0) throw refusal('EXEC without MULTI')
-      // EXEC lasts a bounded time, so its commands need not be counted meanwhile.
+      // This releases the commands' memory budget early, which is safe: EXEC's time is bounded.
       session.discard()
       if (transaction === undefined || args.length > 0) {
         throw aborted(`: ${wrongCount('exec').message.slice('ERR '.length)}`)
@@ -79,7 +79,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
       return OK
     },
     onFailed: (session) => {
-      // Within MULTI it fails in Redis too, and the transaction goes on.
+      // A WATCH within MULTI fails in Redis too, and does not abort the transaction.
       if (session.transaction === undefined) watchedBy(session).isIncomplete = true
     },
   },

@@ -24,10 +24,7 @@ const ESCAPES: Readonly<Record<string, number>> = Object.freeze({
 })
 
 const UNBALANCED = 'unbalanced quotes in request'
-/**
- * Lines that a browser can be made to send after other data, on a connection that did not begin as
- * HTTP.
- */
+/** Matches lines that betray a browser which was tricked into sending HTTP to this connection. */
 const HTTP_PART = /^(POST|Host:)(\s|$)/i
 
 /**

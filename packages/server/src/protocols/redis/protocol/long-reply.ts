@@ -1,10 +1,10 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { Encoded, encodeReply, MultipleReplies, Pairs, type Reply, type RespVersion } from './reply'
 
-/** A reply with more items, counting nested ones, is encoded in slices of this many. */
+/** A reply with more items than this, counting nested ones, is encoded in slices of this size. */
 export const SLICE_ITEMS = 8_192
 
-/** Whether encoding the reply at once could keep the node from serving others. */
+/** Whether encoding the reply in one step could keep the node from serving other clients. */
 export function isLong(reply: Reply): boolean {
   return itemsIn(reply, SLICE_ITEMS) > SLICE_ITEMS
 }

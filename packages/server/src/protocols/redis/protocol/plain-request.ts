@@ -1,7 +1,7 @@
 import { smallIntegerIn } from '@cassiopeia/protocol'
 import type { RequestReader } from './request-reader'
 
-/** The requests that `KeyRequests` executes, by the names of their commands. */
+/** The commands that can take the fast path, `KeyRequests`. */
 export type PlainName = 'get' | 'set' | 'setex' | 'mset'
 
 export type Request = Pick<RequestReader, 'source' | 'starts' | 'ends' | 'count'>
@@ -11,9 +11,9 @@ const SET = 0x736574
 const EX = 0x6578
 const PX = 0x7078
 const M = 0x6d
-/** Turns an ASCII letter into lower case, and no other byte into a letter. */
+/** OR-ing this bit turns an ASCII letter into lower case, and no other byte into a letter. */
 const LOWER = 0x20
-/** Longer times to live are left to the general path, which knows the latest possible expiry. */
+/** A longer time to live takes the general path, which enforces the latest possible expiry. */
 const TTL_MAX = 1e9
 
 /** Recognises a request by the bytes of its name, without making a string of them. */

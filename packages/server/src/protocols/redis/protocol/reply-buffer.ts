@@ -3,28 +3,26 @@ import { type MemoryPage, MemoryPages } from '../../../base/common/memory-pages'
 
 const EMPTY = Buffer.alloc(0)
 const CRLF = Buffer.from('\r\n')
-/** A run of this size fills a quarter of a page. */
+/** `takeCopied` copies only runs below this size, which is a quarter of a page. */
 const COPIED_BYTES_MAX = 16 * 1024
 const CR = 13
 const LF = 10
 const DOLLAR = 36
 const ZERO = 48
 
-/**
- * The memory into which all connections of a node write their replies, one after the other. An idle
- * connection holds none of it.
- */
+/** The pages to which all connections of a node append their replies. */
 export class ReplyPages extends MemoryPages {
-  /** The buffer whose replies end at `at`. */
+  /** The `ReplyBuffer` that is appending to the current page. Its replies end at `at`. */
   writer: ReplyBuffer | undefined
 }
 
 /**
  * The replies that one connection has yet to send, as runs of bytes in pages that all connections
- * share. The owner takes them at the end of a turn of the event loop, or earlier if there are many.
+ * share, so that an idle connection holds no memory. The owner takes the replies at the end of a
+ * turn of the event loop, or earlier if there are many.
  */
 export class ReplyBuffer {
-  /** The page in which `reserve` reserved space; valid until its next call. */
+  /** The page in which `reserve` last reserved space. Valid until the next call of `reserve`. */
   buffer: Buffer = EMPTY
   private runs: Buffer[] = []
   private runsBytes = 0
@@ -105,8 +103,8 @@ export class ReplyBuffer {
   }
 
   /**
-   * Like `take`, for a client that is behind. Short runs are copied, because each would keep a
-   * whole page for as long as it waits.
+   * Like `take`, for a client that reads slowly. Short runs are copied, because each would
+   * otherwise pin a whole page while it waits.
    */
   takeCopied(): Buffer[] {
     return this.take().map((run) => {
@@ -118,8 +116,8 @@ export class ReplyBuffer {
   }
 
   /**
-   * Call this when the bytes from all `take` calls are no longer needed, and before anything else
-   * is written. Their memory is used again.
+   * Makes the pages available for reuse. Call this when the bytes from all `take` calls are no
+   * longer needed, and before anything else is written.
    */
   release(): void {
     const { used } = this
@@ -139,7 +137,7 @@ export class ReplyBuffer {
     const { pages } = this
     pages.writer?.endRun()
     pages.rewind()
-    // `reserve` begins another page if this one is full.
+    // Reserve and undo: this only moves on to a new page if the current page is too full.
     pages.reserve(bytes)
     pages.at -= bytes
     pages.writer = this

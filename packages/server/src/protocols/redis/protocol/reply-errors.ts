@@ -3,19 +3,19 @@ import { READ_ONLY_ERROR } from '../../../services/keys/guards'
 import { NodeRefusal, ReplyError } from './reply'
 
 /**
- * Redis clients decide by an error's first word what to do. Errors without a word here begin with
- * ERR. Redis sends TRYAGAIN and CLUSTERDOWN only before it has done anything, so clients repeat
- * such requests by themselves.
+ * The first word of each error, by which Redis clients decide what to do. Codes that are not listed
+ * get ERR. Redis sends TRYAGAIN and CLUSTERDOWN only before it has done anything, so clients retry
+ * such requests automatically.
  */
 const WORDS: Partial<Record<ErrorCode, string>> = Object.freeze({
   CASSIO_UNAUTHORIZED: 'NOAUTH',
   CASSIO_FORBIDDEN: 'NOPERM',
   CASSIO_OVERLOADED: 'TRYAGAIN',
-  // Redis clients send no stamps, so this stamp is from the node's own clock, which will soon be
-  // corrected by the other nodes.
+  // Redis clients send no stamps, so the stamp came from this node's clock, which the other nodes
+  // will soon correct.
   CASSIO_STAMP_AHEAD: 'TRYAGAIN',
   CASSIO_UNAVAILABLE: 'CLUSTERDOWN',
-  // Redis refuses writes like this at its limit of memory, and allows deletes too.
+  // Redis refuses writes with OOM at its memory limit, and likewise still allows deletes.
   CASSIO_QUOTA: 'OOM',
 })
 /** Redis clients that know several nodes try another one when they get this text. */
@@ -35,8 +35,8 @@ export function replyErrorOf(error: Error): ReplyError {
 
 /**
  * Whether Redis would fail the command in the same way, as with WRONGTYPE. Only such an error lets
- * a transaction go on, and only such an error can be caught by a script. Any other one, such as a
- * quota, a limit or damage, undoes them, because no program that was written for Redis expects it.
+ * a transaction continue, or can be caught by a script. Any other error, such as a quota, a limit
+ * or corruption, undoes the transaction or script, because no program written for Redis expects it.
  */
 export function isCommandError(error: unknown): error is ReplyError {
   return error instanceof ReplyError && !(error instanceof NodeRefusal)
@@ -52,8 +52,8 @@ export function closingError({ code, message }: CassioError, isUnderWay: boolean
 }
 
 /**
- * The same error without the word that makes clients repeat a request. Some would repeat more than
- * the part that failed.
+ * Replaces TRYAGAIN or CLUSTERDOWN by ERR, so that clients do not retry automatically. Some would
+ * retry more than the part that failed.
  */
 export function unrepeatable(error: ReplyError): ReplyError {
   return REPEATING.test(error.message)
@@ -61,14 +61,13 @@ export function unrepeatable(error: ReplyError): ReplyError {
     : error
 }
 
-/** Scripts choose the texts of their errors. Redis counts as many different first words. */
+/** Limits the distinct first words that are counted, as in Redis: scripts can invent any. */
 const WORDS_MAX = 128
 const FIRST_WORD = /^[!-9;-~]{1,32}(?= |$)/
 
 /**
- * Counts the errors that clients received, by their first word and by our error code. Many errors
- * have Redis' own texts, which do not contain our code. Further words, and those that INFO could
- * not show, count as ERR. Pure.
+ * Counts the errors that clients received, by first word and by our error code, which Redis' own
+ * texts do not contain. Words beyond `WORDS_MAX`, or unfit for INFO, count as ERR. Pure.
  */
 export class ErrorCounts {
   all = 0
@@ -79,7 +78,7 @@ export class ErrorCounts {
     this.all += 1
     const [first = 'ERR'] = FIRST_WORD.exec(message) ?? []
     const isKnown = this.byWord.has(first)
-    // A part of a string keeps all of it in memory, so a new word is copied.
+    // A substring keeps the whole message in memory, so a new word is copied.
     const word = isKnown ? first : this.byWord.size < WORDS_MAX ? `${Buffer.from(first)}` : 'ERR'
     this.byWord.set(word, (this.byWord.get(word) ?? 0) + 1)
     this.byCode.set(code, (this.byCode.get(code) ?? 0) + 1)

@@ -5,28 +5,20 @@ export const IN_FLIGHT_MAX = 256
 
 const MASK = IN_FLIGHT_MAX - 1
 
-/**
- * Stands for all keys. Such a request waits for all earlier ones, and all later ones wait for it.
- */
+/** Used in place of a key's hash: the request runs alone, after all earlier ones have ended. */
 export const EVERY_KEY = -1
 
-/**
- * Stands for all keys, like EVERY_KEY, but several such requests may be in progress together: the
- * code that executes them keeps them in order.
- */
+/** Like `EVERY_KEY`, but such requests may overlap, since their executor keeps their order. */
 export const IN_ORDER = -2
 
 /**
- * The unanswered requests of one connection, in order. Their answers may arrive in any order, and
- * are sent in the order of the requests. Two requests for the same key are never in progress
- * together, unless they are in one chain (`change-chains.ts`). So a client that pipelines reads
- * what it has just written. Pure.
+ * The unanswered requests of one connection, in order. Their answers may become ready in any order,
+ * and are sent in request order. Two requests for the same key are never in progress together,
+ * unless they are batched in one chain (`change-chains.ts`). So a pipelining client reads its own
+ * writes. Pure.
  */
 export class ReplyOrder {
-  /**
-   * The number of the oldest unanswered request. `tail` is the number that the next request will
-   * get.
-   */
+  /** The number of the oldest unanswered request. The next request gets the number `tail`. */
   head = 0
   tail = 0
   /** The size of all requests in progress, and of answers that wait for an earlier one. */
@@ -58,16 +50,13 @@ export class ReplyOrder {
     return true
   }
 
-  /** Returns the number of the newest request for one key that has not passed yet, or else -1. */
+  /** Returns the number of the newest single-key request still in the queue, or else -1. */
   lastWithKey(): number {
     for (let i = this.tail - 1; i >= this.head; i -= 1) if (this.hashes[i & MASK]! >= 0) return i
     return -1
   }
 
-  /**
-   * Adds a request that was admitted.
-   * @returns its number.
-   */
+  /** Adds a request that `admits` has allowed. Returns its number. */
   begin(hash: number, bytes: number): number {
     const number = this.tail
     this.tail = number + 1
@@ -89,7 +78,7 @@ export class ReplyOrder {
     return this.answers[this.head & MASK] !== undefined
   }
 
-  /** Keeps the answer of a request that is not the oldest. */
+  /** Stores the answer to a request until all earlier requests are answered. */
   park(number: number, answer: Buffer): void {
     const at = number & MASK
     invariant(number > this.head && number < this.tail, 'a parked answer waits for an earlier one')
@@ -99,7 +88,7 @@ export class ReplyOrder {
     this.sizes[at] = answer.length
   }
 
-  /** Returns the kept answer of the oldest request. */
+  /** Removes and returns the parked answer of the oldest request. */
   takeParked(): Buffer {
     const at = this.head & MASK
     const answer = this.answers[at]

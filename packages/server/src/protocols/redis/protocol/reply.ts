@@ -38,13 +38,13 @@ export {
 export const OK = new Status('OK')
 
 /**
- * The usual limit for an encoded reply: what a script may return, and space for its framing. A
- * short request can name the same large item many times.
+ * The default limit for an encoded reply: the most that a script may return, plus framing. A limit
+ * is needed because a short request can name the same large item many times.
  */
 export const REPLY_BYTES_MAX: number = 65 * 1024 * 1024
-/** A reply needs at most this many bytes besides its own. */
+/** The bytes that `bytesIn` adds to each value for RESP's framing. */
 const FRAMING_BYTES = 16
-/** The first bytes of the types of replies. */
+/** The bytes that mark the type of a reply in RESP. */
 const COLON = 58
 const STAR = 42
 const MAP = 37
@@ -145,7 +145,7 @@ function collectDouble(text: string, version: RespVersion): void {
   else collect(text, version)
 }
 
-/** Whether the reply says that there is no list, even if another node has encoded it. */
+/** Whether the reply is the null array, also if another node has already encoded it. */
 export function isNoArray(reply: Reply): boolean {
   if (!(reply instanceof Encoded)) return reply === NO_ARRAY
   return reply.bytes.equals(NO_ARRAY_2) || reply.bytes.equals(NULL_3)
@@ -166,7 +166,7 @@ function encodeError(error: ReplyError): Buffer {
   return Buffer.from(`-${text}\r\n`)
 }
 
-/** Converts a result that already is the reply. */
+/** The identity function, for results that need no conversion to a reply. */
 export function same(reply: Reply): Reply {
   return reply
 }

@@ -3,10 +3,7 @@ import { type MemoryPage, type MemoryPages, PAGE_BYTES } from '../../../base/com
 import { INPUT_FREE_BYTES } from '../../../base/transport/input-budget'
 import { type InlineRequest, parseInline } from './inline-request'
 
-/**
- * Limits for one request. Clients that have not authenticated yet get small ones: see
- * `ANONYMOUS_LIMITS`.
- */
+/** Limits for one request. Unauthenticated clients get the small `ANONYMOUS_LIMITS`. */
 export interface RequestLimits {
   /** How many arguments a request may have, including the command's name. */
   readonly argumentsMax: number
@@ -38,21 +35,18 @@ const MALFORMED = -2
 /** A length has at most this many digits. */
 const DIGITS_MAX = 10
 const INLINE_BYTES_MAX = 64 * 1024
-/**
- * While it is unknown how much of the request is missing, this many bytes of a chunk are copied at
- * a time.
- */
+/** How many bytes of a chunk are copied at a time while a request's length is still unknown. */
 const STEP_BYTES = 4 * 1024
-/** Free space after a copied request: at most this many bytes for each byte that has arrived. */
+/** The buffer of a copied request has at most this many free bytes for each byte received. */
 const GROWTH = 8
 /**
- * A request can reach this size before the input budget stops it. Until then its memory only
- * doubles, because any number of connections may wait there.
+ * A request can reach this size before the input budget stops it. Up to this size its buffer only
+ * doubles, because any number of connections may be waiting for that budget.
  */
 const UNADMITTED_BYTES_MAX = 2 * INPUT_FREE_BYTES
 /** An idle connection keeps space for the offsets of this many arguments. */
 const KEPT_ARGUMENTS_MAX = 1024
-/** No command has a longer name. */
+/** `commandName` caches names up to this length. No command has a longer name. */
 const KEPT_NAME_MAX = 32
 
 /**
@@ -60,16 +54,13 @@ const KEPT_NAME_MAX = 32
  *
  * Arguments are ranges of the buffer in which they arrived. Only a request that arrives in several
  * chunks is copied, into memory that this reader has reserved. The owner asks for one request at a
- * time, so it can pause between two.
+ * time, so it can pause between requests.
  *
  * @see Redis serialization protocol specification, "Sending commands to a Redis server" and "Inline
- *   commands"
+ * commands"
  */
 export class RequestReader {
-  /**
-   * Argument i of the current request is `source[starts[i]..ends[i])`, until the next call of
-   * `next`.
-   */
+  /** Argument i of the current request is `source[starts[i]..ends[i])`, until `next` is called. */
   source: Buffer = EMPTY
   count = 0
   readonly starts: number[] = []
@@ -81,10 +72,7 @@ export class RequestReader {
   private lastName = ''
   /** Whether the client speaks HTTP to this port. */
   isHttp = false
-  /**
-   * How many whole requests have been read. Together with `assembling` it reveals a client that
-   * never completes one.
-   */
+  /** Counts complete requests. With `assembling`, it reveals a client that never finishes one. */
   requests = 0
 
   private buffer: Buffer = EMPTY
@@ -92,15 +80,12 @@ export class RequestReader {
   /** Where the request that is being read begins, and how far it has been read. */
   private requestAt = 0
   private at = 0
-  /** How many arguments that request has; 0 between requests. */
+  /** How many arguments the request being read has; 0 between requests. */
   private expected = 0
   private index = 0
   /** Whether this reader has reserved `buffer` itself. Then there may be free space after `end`. */
   private isOwn = false
-  /**
-   * The last chunk, if `buffer` is not that chunk. Bytes before `restAt` were already copied to
-   * `buffer`.
-   */
+  /** The latest chunk, unless it is `buffer`. Bytes before `restAt` are already in `buffer`. */
   private rest: Buffer = EMPTY
   private restAt = 0
   /** How many bytes the current argument still lacks; 0 if unknown. */
@@ -150,7 +135,7 @@ export class RequestReader {
   keep(isHeld: boolean): void {
     if (!this.isOwn && (isHeld || this.end > this.requestAt)) this.move(0, isHeld)
     const left = this.rest.length - this.restAt
-    // Later requests must not keep the page of a large one.
+    // Move later requests out of a large request's page, so that the page can be freed.
     const followsLarge = this.isOwn && this.requestAt > 2 * PAGE_BYTES
     if (followsLarge && this.heldBytes > 0) this.move(left, isHeld)
     if (left > 0) this.copyFromChunk(left, isHeld)
@@ -213,7 +198,7 @@ export class RequestReader {
     return copies
   }
 
-  /** The current request's first word in lower case. Most repeat the last, and need no new string. */
+  /** Returns the request's first word in lower case. A repeated name needs no new string. */
   commandName(): string {
     const { source, lastName } = this
     const from = this.starts[0]!
@@ -284,7 +269,7 @@ export class RequestReader {
    */
   private begin(): boolean {
     for (;;) {
-      // The copied request has been read. The next requests are read in place again, in the chunk.
+      // Once the copied request has been read, go back to reading in place in the chunk.
       const surplus = this.end - this.requestAt
       if (this.rest.length > 0 && surplus <= this.restAt) {
         this.readInPlace(this.rest, this.restAt - surplus)

@@ -6,29 +6,29 @@ import type { PeerLink } from '../../../base/transport/peer-link'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 
 /**
- * From feature level 2 on, PUBLISH leaves out the nodes that have no subscribers.
+ * Lets PUBLISH skip the nodes that have no subscribers, from feature level 2 on.
  *
- * A node without subscribers *promises* to announce its first one: in WELCOME, and in its answer to
- * a published message. The other node leaves it out while it holds that promise (`QuietNodes`).
- * Without a promise it sends every message, so forgetting one is always safe.
+ * A node without subscribers *promises* to announce its first subscriber. It makes that promise in
+ * its WELCOME handshake, and in its answer to a published message. The other node skips it while it
+ * holds the promise (`QuietNodes`). Without a promise, the other node sends every message, so
+ * forgetting a promise is always safe.
  *
- * The rule: **when SUBSCRIBE is answered, no node holds a promise of this one.** `Announcer` calls
- * every member that may hold one, which after a start is all of them. SUBSCRIBE waits for each
- * until:
+ * The rule: **when SUBSCRIBE is answered, no other node holds a promise from this node.**
+ * `Announcer` calls every member that may hold a promise; after a start, that is all members.
+ * SUBSCRIBE waits for each member until one of these is true:
  *
- * 1. It has answered, directly or through a third node. That covers a broken link between the two.
- * 2. Its port is closed. Promises are kept in memory only.
- * 3. It has been suspected for `SUSPECTED_MS`. If it is cut off, it suspects this node by then, and
- *    has dropped the promise. If it was paused, it drops all promises before it publishes again.
+ * 1. The member has answered, directly or through a third node, which covers a broken link.
+ * 2. The member's port is closed. Its process is gone, and promises are kept in memory only.
+ * 3. The member has been suspected for `SUSPECTED_MS`. If it is cut off, it suspects this node by
+ *    then, and has dropped the promise. If it was paused, it drops all promises before publishing.
  * 4. `WAIT_MS_MAX` has passed, which only happens if failures are detected slowly.
  *
- * The calls go on until they are answered. Nothing is sent when the last subscriber leaves: the
- * next message finds that out.
+ * The calls are repeated until they are answered. Nothing is sent when the last subscriber leaves:
+ * the answer to the next published message carries a new promise.
  *
  * Rejected: promises that expire. Renewing them takes messages to all nodes, however idle they are.
  */
 
-/** The parts of the node that announcements use. */
 export interface AnnouncementPorts {
   readonly calls: Pick<PeerCalls, 'call'>
   readonly regular: Pick<SharedTimer, 'add'>
@@ -37,18 +37,18 @@ export interface AnnouncementPorts {
   nowMs(): number
 }
 
-/** The call 'subscribed'. */
+/** The parameters of the node-to-node call 'subscribed'. */
 export interface SubscribedParams {
   /** The id of the node that has a subscriber. */
   readonly node: string
-  /** Set if the call must be passed on: the id of the member that is to get it. */
+  /** If set, the receiver relays the call to the member with this id. */
   readonly to?: string
 }
 
 /** An announcement that a member has not answered yet. */
 interface Announcement {
   readonly sinceMs: number
-  /** Whether SUBSCRIBE still waits for it. */
+  /** Whether SUBSCRIBE still waits for the answer. */
   isAwaited: boolean
   isCalling: boolean
   isRelaying: boolean
@@ -56,9 +56,9 @@ interface Announcement {
   suspectedMs: number | undefined
 }
 
-/** Announcements and promises are checked at this interval, or up to as much later. */
+/** The interval at which announcements and promises are checked. It may stretch to double. */
 export const TICK_MS = 200
-/** A call about subscribers times out after this long. Those of slower nodes are not counted. */
+/** The timeout of calls about subscribers. A slower node's subscribers are not counted. */
 export const CALL_MS = 1_000
 /** An announcement also goes through a third node if it has had no answer for this long. */
 const RELAY_MS = 200
@@ -66,14 +66,14 @@ const RELAY_MS = 200
 const SUSPECTED_MS = 1_000
 const WAIT_MS_MAX = 5_000
 
-/** Tells the other members of this node's first subscriber. See the top of this file. */
+/** Tells the other members when this node gets its first subscriber. */
 export class Announcer {
-  /** The members that have answered an announcement, and have had no promise since. */
+  /** The members that have answered an announcement, and have been given no promise since. */
   private readonly informed = new Set<string>()
   private readonly pending = new Map<string, Announcement>()
   /** Settles when no announcement is awaited any more. */
   private wait: { readonly done: Promise<void>; resolve(): void } | undefined
-  /** Failed attempts to connect that say nothing any more, because the member has called since. */
+  /** Connection errors that no longer prove a closed port, because the member has called since. */
   private readonly outdated = new WeakSet<CassioError>()
   private timer: Timer | undefined
   private relays = 0
@@ -84,14 +84,11 @@ export class Announcer {
     private readonly ports: AnnouncementPorts,
   ) {}
 
-  /**
-   * Promises a node to announce the first subscriber, if there is none yet.
-   * @returns whether it has promised.
-   */
+  /** Promises a node to announce the first subscriber. Returns false if it cannot promise. */
   promise(nodeId: string): boolean {
     if (this.hasSubscribers()) return false
     const view = this.ports.view()
-    // A node without a map is being founded or joins. It announces once it has one.
+    // A node without a map is founding or joining a cluster. It announces once it has a map.
     if (view !== undefined && !(hasAnnouncements(view) && view.seatOf(nodeId) >= 0)) return false
     const error = view?.peers[view.seatOf(nodeId)]?.lastError
     if (error !== undefined) this.outdated.add(error)
@@ -102,8 +99,8 @@ export class Announcer {
   }
 
   /**
-   * Call it when a client has subscribed, and when the map has changed.
-   * @returns undefined if no member needs to be waited for. The promise never rejects.
+   * Announces the subscribers. Call this when a client has subscribed or the map has changed.
+   * @returns what SUBSCRIBE must wait for, which never rejects; undefined if it need not wait.
    */
   announce(): Promise<void> | undefined {
     const view = this.ports.view()
@@ -206,7 +203,7 @@ export class Announcer {
     this.settle()
   }
 
-  /** Returns the members that this node has reached, one after the other. */
+  /** Picks the next relay, round robin among the live members that have answered. */
   private nextRelay(view: ClusterView): number | undefined {
     const isReached = (seat: number) =>
       this.informed.has(view.map.seats[seat]!) && view.isLive(seat)

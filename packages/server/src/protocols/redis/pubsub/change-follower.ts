@@ -4,14 +4,14 @@ import type { WatchEvent, Watcher } from '../../../replication/watch/watcher'
 const RETRY_MS = 500
 
 export interface ChangeFollowerPorts {
-  /** Opens the watch of all keys of one keyspace. */
+  /** Opens a watch on all keys of one keyspace. */
   open(): Promise<Watcher>
   announce(event: WatchEvent): void
   readonly timers: Timers
   readonly repeatedLines: RepeatedLines
 }
 
-/** Follows the changes of one keyspace for notifications, and begins again after failures. */
+/** Watches the changes of one keyspace for notifications, and restarts after failures. */
 export class ChangeFollower {
   private watcher: Watcher | undefined
   private beginning: Promise<void> | undefined

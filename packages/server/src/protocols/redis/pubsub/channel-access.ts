@@ -3,15 +3,15 @@ import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { EVENT_CHANNELS, eventChannelOf } from './keyspace-events'
 
 /**
- * Who may receive which messages. An ordinary channel needs a grant of channels. A keyspace
- * notification needs the permission to read its key instead, whatever channels are granted. Pure.
+ * Decides who may receive which messages. An ordinary channel needs a channel grant. A keyspace
+ * notification instead needs permission to read its key, whatever channels are granted. Pure.
  *
- * A channel names its keyspace by number. The argument `keyspace` serves only to find that one.
+ * A channel names its keyspace by number. The `keyspace` argument serves only to look that up.
  */
 
 const EVENT_BYTES = Buffer.from(EVENT_CHANNELS)
 
-/** Only the root user may publish on these channels. Others could forge notifications. */
+/** Whether this is a notification channel. Only root may publish there, to prevent forgery. */
 export function isEventChannel(channel: Buffer): boolean {
   return beginsWith(channel, 0, channel.length, EVENT_BYTES)
 }

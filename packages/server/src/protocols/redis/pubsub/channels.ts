@@ -9,7 +9,6 @@ import { mayMatch, mayReceive, maySubscribe } from './channel-access'
 import { checkChannel, isAboutKeys } from './keyspace-events'
 import { type Message, messageOf } from './unread-messages'
 
-/** A client that can subscribe. */
 export interface Subscriber {
   readonly login: Login
   readonly version: RespVersion
@@ -44,38 +43,38 @@ export interface Subscribers {
   readonly patterns: number
 }
 
-/** A subscription takes this much memory besides its name, which is kept twice. */
+/** The memory overhead of a subscription, besides its name, which is stored twice. */
 const SUBSCRIPTION_BYTES = 320
-/** This many subscriptions end in one turn, which takes about a millisecond. */
+/** How many subscriptions are removed per event loop turn, which takes about a millisecond. */
 export const NAMES_PER_TURN = 2_048
-/** V8 hashes longer strings by their length alone, so a map would compare each with all others. */
+/** Limits subscribed names: V8 hashes longer strings by length alone, so they would collide. */
 const SUBSCRIBED_BYTES_MAX = 16_383
 /** Long enough for the notifications of any key. */
 const CHANNEL_BYTES_MAX = '__keyspace@0__:'.length + KEY_BYTES_MAX
 /**
- * The limit for the `Glob.searchSteps` of all patterns. Matching the longest channel then takes
- * about as long as a script may run.
+ * Limits the sum of `Glob.searchSteps` over all patterns. Matching the longest channel against all
+ * of them then takes about as long as a script may run.
  */
 const SEARCH_STEPS_MAX = 8_192
 
-/** @throws ReplyError if the name is too long, by default to be published on. */
+/** @throws ReplyError if the name exceeds `bytesMax`, by default the limit for PUBLISH. */
 export function checkChannelSize({ length }: Buffer, bytesMax = CHANNEL_BYTES_MAX): void {
   if (length <= bytesMax) return
   throw ownRefusal(`the channel's name has ${length} bytes; the limit is ${bytesMax}`)
 }
 
 /**
- * The subscriptions of a node's clients. Each one counts in its client's account. Beginning or
- * ending one takes the same time, however many others there are.
+ * The subscriptions of a node's clients. Each is charged to its client's memory account. Adding or
+ * removing a subscription takes constant time.
  */
 export class Channels {
   private readonly byName = new Map<string, Set<Subscriptions>>()
   private readonly patterns = new Map<string, Pattern>()
   private searchSteps = 0
-  /** How many subscriptions are about keys: in any case, and if notifications were asked for. */
+  /** How many subscriptions `isAboutKeys` accepts, without and with `isAskedFor`. */
   private aboutKeys = 0
   private aboutKeysIfAsked = 0
-  /** The clients that have left and still have names here, the oldest first. */
+  /** Clients that have left and whose subscriptions are still being removed, oldest first. */
   private readonly leaving = new Set<Subscriptions>()
 
   /**
@@ -94,7 +93,7 @@ export class Channels {
     return this.byName.size === 0 && this.patterns.size === 0
   }
 
-  /** Whether a subscription to this channel or pattern is about changes of keys. */
+  /** Whether a subscription to this channel or pattern needs keyspace notifications. */
   isAboutKeys(name: string): boolean {
     return isAboutKeys(name, this.areEventsAskedFor())
   }
@@ -131,7 +130,7 @@ export class Channels {
     if (subscribed?.[kind].has(name) === true) this.remove(subscribed, kind, name)
   }
 
-  /** Ends all subscriptions of a client. Many names are removed over the next turns. */
+  /** Ends all subscriptions of a client. If there are many, removal takes several turns. */
   forget(client: Subscriber): void {
     const own = client.subscribed
     if (own === undefined) return
@@ -243,7 +242,7 @@ export class Channels {
     if (left === 0) this.onUnwatched()
   }
 
-  /** @returns whether the name can be about keys. */
+  /** Updates the counts of subscriptions about keys. Returns whether `name` can be one. */
   private countAboutKeys(name: string, change: 1 | -1): boolean {
     if (!isAboutKeys(name, true)) return false
     this.aboutKeysIfAsked += change

@@ -19,9 +19,9 @@ import type { Watches } from '../../../replication/watch/watches'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { ChangeFollower } from './change-follower'
 
-/** The prefix of all channels for changes of keys. */
+/** The prefix of all channels of keyspace notifications. */
 export const EVENT_CHANNELS = '__key'
-/** The longest beginning of such a channel. */
+/** The longest prefix that `EVENT_CHANNEL` can match. */
 const EVENT_CHANNEL_BYTES_MAX = '__keyspace@63__:'.length
 const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d?)__:/
 /** The events that are reported for a change, whichever command has made it. */
@@ -29,16 +29,16 @@ const EVENTS: readonly string[] = ['set', 'del', 'expired']
 /** Stands for the keyspace of a pattern that names no number. */
 const ANY_KEYSPACE = 'any'
 
-/** The beginning of a channel of notifications, such as `__keyspace@1__:`. */
+/** The parsed prefix of a notification channel, such as `__keyspace@1__:`. */
 export interface EventChannel {
-  /** Whether a key follows, and messages are events. Otherwise it is the other way round. */
+  /** True if the channel names a key and messages are events; false for the reverse. */
   readonly hasKey: boolean
   /** The number of the keyspace. */
   readonly number: number
   readonly bytes: number
 }
 
-/** @returns undefined for other channels, and for patterns with a wildcard in this part. */
+/** Parses the prefix. Returns undefined for other channels, or if it contains a wildcard. */
 export function eventChannelOf(name: Buffer): EventChannel | undefined {
   const found = EVENT_CHANNEL.exec(name.toString('latin1', 0, EVENT_CHANNEL_BYTES_MAX))
   if (found === null) return undefined
@@ -56,10 +56,7 @@ export function isAboutKeys(name: string, isAskedFor = false): boolean {
   return isAskedFor && beginning !== name && EVENT_CHANNELS.startsWith(beginning!)
 }
 
-/**
- * @throws ReplyError for events that are never sent: otherwise a client would wait for them in
- *   vain.
- */
+/** @throws ReplyError for an event that is never sent, so that no client waits for it in vain. */
 export function checkChannel(channel: Buffer, keyspace: ClientKeyspace): void {
   const found = eventChannelOf(channel)
   if (found === undefined || found.hasKey || keyspace.at(found.number) === undefined) return
@@ -69,14 +66,14 @@ export function checkChannel(channel: Buffer, keyspace: ClientKeyspace): void {
 }
 
 /**
- * Keyspace notifications. While this node has subscribers, it follows all changes in the
+ * Publishes keyspace notifications. While this node has subscribers, it follows all changes in the
  * keyspaces that they have named. A change is reported as `set` or `del`, whichever command has
  * made it, and a key that expires as `expired`.
  */
 export class KeyspaceEvents {
   /** By the id of the keyspace. */
   private readonly followers = new Map<number, ChangeFollower>()
-  /** The numbers of the keyspaces that clients have asked for since the first subscribed. */
+  /** The numbers of the keyspaces that clients have subscribed to since the last `end`. */
   private readonly numbers = new Set<number | typeof ANY_KEYSPACE>()
   private expiries: ExpiryFeed | undefined
 
@@ -120,7 +117,7 @@ export class KeyspaceEvents {
     this.expiries = undefined
   }
 
-  /** Keeps a follower for each keyspace that is asked for. @returns those that are new. */
+  /** Opens and closes followers to match `numbers`. Returns the new followers. */
   private adjustFollowers(): readonly ChangeFollower[] {
     const { followers, numbers, node, timers, repeatedLines } = this
     const asked = node.keyspace
@@ -172,18 +169,15 @@ export class KeyspaceEvents {
 }
 
 /**
- * The letters of `notify-keyspace-events`, which select the changes that are reported to clients. K
- * and E select the two kinds of channels, `g` deletes, `x` keys that expire, and other letters the
- * type of the value that was written.
+ * The letters of `notify-keyspace-events` that select a class of changes: `g` for deletes, `x` for
+ * expired keys, and the others for the type of the value that was written. The letters K and E
+ * select the two kinds of channels.
  *
  * @see Redis, `keyspaceEventsStringToFlags`
  */
 const CLASSES = 'g$lshzxetd'
 const CHANNELS = 'KE'
-/**
- * Letters that Redis accepts and that `A` does not include. No change here belongs to these
- * classes.
- */
+/** Letters that Redis accepts but `A` does not include. No change here has these classes. */
 const OTHERS = 'mn'
 
 const TYPE_CLASSES: Readonly<Record<DataType, string>> = {

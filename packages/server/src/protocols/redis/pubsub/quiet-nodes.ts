@@ -2,8 +2,8 @@ import type { Timer } from '@cassiopeia/env'
 import { type AnnouncementPorts, hasAnnouncements, TICK_MS } from './announcer'
 
 /**
- * If no tick has run for this long, this node may have been paused, and others may have given up
- * waiting for it. It is longer than two ticks, and shorter than they wait (`SUSPECTED_MS`).
+ * If no tick has run for this long, this node may have been paused, and other nodes may have
+ * stopped waiting for its answer. The value is above two ticks and below their `SUSPECTED_MS`.
  */
 const PAUSE_MS = 800
 
@@ -13,7 +13,7 @@ const PAUSE_MS = 800
  */
 export class QuietNodes {
   private readonly quiet = new Set<string>()
-  /** When each member's promise was last dropped, and when those of all were. */
+  /** When each member's promise was last dropped. `allDroppedMs` is when all promises were. */
   private readonly droppedMs = new Map<string, number>()
   private allDroppedMs = Number.NEGATIVE_INFINITY
   private tickedMs = 0
@@ -22,15 +22,15 @@ export class QuietNodes {
 
   constructor(private readonly ports: Omit<AnnouncementPorts, 'calls'>) {}
 
-  /** Returns the ids of the members that may be left out now. */
+  /** Returns the ids of the members that PUBLISH may skip now. */
   current(): ReadonlySet<string> {
     if (this.quiet.size > 0) this.checkPause()
     return this.quiet
   }
 
   /**
-   * Takes a promise, unless an announcement may have overtaken it on the other connection.
-   * @param askedMs When the call or the handshake that has brought it began.
+   * Records a promise, unless an announcement may have overtaken it on another connection.
+   * @param askedMs The start of the call or handshake that brought the promise.
    */
   onPromise(nodeId: string, askedMs: number): void {
     const view = this.ports.view()
@@ -50,7 +50,7 @@ export class QuietNodes {
     this.droppedMs.set(nodeId, this.ports.nowMs())
   }
 
-  /** Call it when the map has changed. Founders promise before they know the cluster's level. */
+  /** Call this on a new map. Founding members promise before they know the feature level. */
   onView(): void {
     const view = this.ports.view()
     if (!hasAnnouncements(view)) this.dropAll()

@@ -16,12 +16,12 @@ import {
 import type { Channels, Subscribers } from './channels'
 import { QuietNodes } from './quiet-nodes'
 
-/** The answer to the call 'publish' that is a promise. All other answers count subscribers. */
+/** The answer to 'publish' that promises to announce the first subscriber. Others are counts. */
 const NO_SUBSCRIBERS = 'none'
 
 /**
- * Publishing between nodes: reaches the subscribers of other nodes, and lets those nodes reach this
- * one's. `announcer.ts` explains how nodes without subscribers are left out.
+ * Carries published messages between this node and the other nodes. `announcer.ts` explains how
+ * nodes without subscribers are skipped.
  */
 export class RemoteSubscribers {
   private readonly announcer: Announcer
@@ -38,8 +38,8 @@ export class RemoteSubscribers {
   }
 
   /**
-   * @param isLocal Whether the answers of other datacenters are left out.
-   * @returns how many clients of the nodes that answer in time have received the message.
+   * @param isLocal If true, the answers of other datacenters are neither awaited nor counted.
+   * @returns how many clients have received the message, on the nodes that answer in time.
    */
   async publish(channel: Buffer, message: Buffer, isLocal = false): Promise<number> {
     const counts = await this.ask('publish', { channel, message }, isLocal)
@@ -51,7 +51,6 @@ export class RemoteSubscribers {
     return this.ask('subscribers', { names, isListing }) as Promise<readonly Subscribers[]>
   }
 
-  /** See `Announcer.announce`. */
   announce(): Promise<void> | undefined {
     return this.announcer.announce()
   }
@@ -70,7 +69,7 @@ export class RemoteSubscribers {
     return null
   }
 
-  /** Returns the promise for a caller's WELCOME, if it gets one. */
+  /** Returns the field of WELCOME that promises to announce the first subscriber, if it applies. */
   welcome(hello: Hello): Pick<Welcome, 'hasNoSubscribers'> {
     const level = Math.min(this.ownLevelMax, announcedLevel(hello))
     if (hello.role !== 'peer' || level < FeatureLevel.announcedSubscribers) return {}
@@ -100,7 +99,7 @@ export class RemoteSubscribers {
 
   /**
    * Calls the nodes that may have subscribers. The calls to one node keep their order.
-   * @returns the results that come in time, without the promises.
+   * @returns the answers that come in time, except for `NO_SUBSCRIBERS`.
    */
   private async ask(
     method: ControlMethod,

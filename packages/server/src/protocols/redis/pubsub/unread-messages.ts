@@ -1,14 +1,14 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** From this size on, all subscribers are sent the same memory instead of a copy each. */
+/** From this size on, all subscribers share one buffer for a message instead of a copy each. */
 const SHARED_BYTES_MIN = 4 * 1024
 
 /** An encoded message on its way to subscribers. */
 export interface Message {
   readonly bytes: Buffer
   /**
-   * How many subscribers have yet to read it; undefined if each gets a copy. It is an object of its
-   * own, so that counting a message does not keep its bytes.
+   * How many subscribers have yet to read the message; undefined if each gets a copy. It is a
+   * separate object, so that holding the count does not keep the message's bytes alive.
    */
   readonly use: { readers: number } | undefined
 }
@@ -19,10 +19,10 @@ export function messageOf(bytes: Buffer): Message {
 
 /** The connection of a subscriber. */
 export interface MessageReader {
-  /** Everything that it has not read yet, also answers. */
+  /** All bytes that the client has not read yet, including answers to commands. */
   readonly outputBytes: number
   writeToSocket(): void
-  /** The connection must be closed now. */
+  /** Called to close the connection, because the client is too far behind. */
   onStalled(): void
 }
 
@@ -67,8 +67,8 @@ export class UnreadMessages {
   }
 
   /**
-   * Stops counting the messages that a connection has passed on.
-   * @returns how much of its output is shared messages, at most.
+   * Stops counting the messages that a connection has sent.
+   * @returns an upper bound on the bytes of shared messages in its remaining output.
    */
   settle(reader: MessageReader, outputBytes = reader.outputBytes): number {
     const backlog = this.backlogs.get(reader)
@@ -100,13 +100,13 @@ export class UnreadMessages {
   private dropSlowest(): void {
     const readers = [...this.backlogs.keys()]
     for (const reader of readers) {
-      // Messages of this turn have not been offered to the subscriber yet.
+      // Flush first: messages of this turn have not been offered to the subscriber yet.
       reader.writeToSocket()
       this.settle(reader)
     }
     readers.sort((a, b) => b.outputBytes - a.outputBytes)
     for (const reader of readers) {
-      // This leaves some space, so that the next message does not exceed the limit again.
+      // Stop well below the limit, so that the next message does not exceed it again.
       if (this.bytes <= (this.bytesMax * 3) / 4) return
       this.forget(reader)
       reader.onStalled()

@@ -26,15 +26,23 @@ export interface SerialReplicaParts {
   readonly monotonicMs: () => number
 }
 
-/** A step that goes on once its promise is durable. */
+/** A request that continues once its Paxos promise is durable. */
 interface PromiseWaiter {
   onKept(): void
   onWriteFailed(token: number, error: CassioError): void
 }
 
-/** This node as a replica in SERIAL operations: the acceptor of Paxos. */
+/**
+ * The acceptor of Paxos: serves the steps (requests) of a round on this node's replica.
+ *
+ * - `prepare` promises durably to accept nothing older than the ballot, and returns the key's cell.
+ * - `accept` stores the round's cell, unless a newer ballot is promised. It may also promise the
+ *   coordinator's next ballot, which saves the next round its prepare.
+ * - `change` is an accept whose cell arrives as a difference from an earlier cell.
+ * - `look` returns the cell, and promises nothing.
+ */
 export class SerialReplica {
-  /** The log's next write, and the steps that wait for it. */
+  /** The next write of the promise log, and the steps that wait for it. */
   private kept: Promise<void> | undefined
   private waiting: PromiseWaiter[] = []
 
@@ -44,8 +52,8 @@ export class SerialReplica {
     const { kind, key, partition } = step
     const hash = keyHash(key, 0, key.length)
     if (kind === StepKind.accept) this.accept(step, hash, sink, token)
-    // Such a partition has cells from an earlier time when this node held it. They may have been
-    // deleted elsewhere since.
+    // A closed partition may still have cells from an earlier time when this node held it. They may
+    // have been deleted elsewhere since.
     else if (this.parts.local.closed.has(partition)) sink.onFailed(token, beingEmptied())
     else if (kind === StepKind.prepare) this.prepare(step, hash, sink, token)
     else new Reading(this.parts, step, hash, sink, token).begin()
@@ -107,8 +115,8 @@ export class SerialReplica {
   }
 
   /**
-   * Promises a step's ballot, in place of an earlier one for the key. It binds immediately.
-   * Resolves once the promise is durable.
+   * Promises a step's ballot, in place of an earlier promise for the key. The promise binds
+   * immediately. The result resolves once it is durable.
    */
   private promise({ partition, key, ballot }: Step, hash: number, isHeld: boolean): Promise<void> {
     const { local, log, monotonicMs } = this.parts
@@ -164,7 +172,7 @@ export class SerialReplica {
   }
 }
 
-/** The read of a prepare or a look. */
+/** Reads the key's cell for a prepare or a look, and answers the step. */
 class Reading implements ReadSink, PromiseWaiter {
   constructor(
     private readonly parts: SerialReplicaParts,
@@ -191,7 +199,7 @@ class Reading implements ReadSink, PromiseWaiter {
         answer.above = copyOfStamp(cell, at + CELL_STAMP_AT)
       } else answer.cell = cell.subarray(at, at + cellSize(cell, at))
     }
-    // This comes after the read, which may have missed a tombstone that was just purged.
+    // Ask for this after the read, so that it covers a tombstone purged just before the read.
     if (ballot !== undefined) answer.fenceMs = this.parts.local.forgottenMs(partition, this.hash)
     this.sink.onAnswer(this.token, answer)
   }
@@ -205,7 +213,7 @@ class Reading implements ReadSink, PromiseWaiter {
   }
 }
 
-/** An accept that waits until its cell is durable, and the promise of its next ballot, if any. */
+/** Answers an accept once its cell is durable, and also the next ballot's promise, if any. */
 class Writing implements WriteSink, PromiseWaiter {
   private answer = TAKEN
 
@@ -233,7 +241,10 @@ class Writing implements WriteSink, PromiseWaiter {
   }
 }
 
-/** Earlier releases ask again with the same ballot if the cell did not fit into their answer. */
+/**
+ * An equal ballot is allowed too: earlier releases repeat a prepare with the same ballot if the
+ * cell did not fit into the answer.
+ */
 function mayReplace(promise: OpenPromise, ballot: Buffer): boolean {
   return isLater(ballot, 0, promise.ballot, 0) || ballot.equals(promise.ballot)
 }

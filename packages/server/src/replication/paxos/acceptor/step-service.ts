@@ -21,7 +21,7 @@ import {
 import { answerBytes, readStep, writeAnswer } from '../steps/step-format'
 import type { SerialReplica } from './serial-replica'
 
-/** An answer of this size is always sent, because a refusal would need as much memory. */
+/** An answer up to this size is always sent, because a refusal would need as much memory. */
 const SMALL_BYTES = 256
 
 export interface StepServiceParts {
@@ -32,7 +32,7 @@ export interface StepServiceParts {
   readonly time: { readonly nowMs: number }
 }
 
-/** Checks steps against this node's cluster map, and passes them to its replica. */
+/** Checks Paxos requests (steps) against the cluster map, and passes them to the acceptor. */
 export class StepService {
   /** Resolves when this node's cluster map has at least this epoch, or after a timeout. */
   catchUp: (epoch: number) => Promise<void> = async () => {}
@@ -40,7 +40,7 @@ export class StepService {
   constructor(private readonly parts: StepServiceParts) {}
 
   /**
-   * Serves a step of this node's own coordinator. Like another node, it refuses to continue when
+   * Serves a step of this node's own coordinator. Like the step of another node, it is refused if
    * the replicas of the partition have changed since the step's epoch.
    */
   send(step: Step, sink: StepSink, token: number): void {
@@ -49,7 +49,7 @@ export class StepService {
     else sink.onFailed(token, stale)
   }
 
-  /** Serves STEP. The buffer is not used again, so the step needs no copies. */
+  /** Serves a STEP message. Its buffer is not reused, so the step needs no copies. */
   onRequest(answers: StepAnswers, buffer: Buffer, from: number, to: number): void {
     const { link } = answers
     if (to - from < Call.rest) {
@@ -69,7 +69,7 @@ export class StepService {
     else void this.catchUp(step.epoch).then(() => this.serve(step, answers, id))
   }
 
-  /** Serves another node's step, by a map that is no older than that node's. */
+  /** Serves another node's step. It is refused if this node's map is older than the sender's. */
   serve(step: Step, sink: StepSink, token: number): void {
     const refusal = refusalOf(this.parts.view(), step)
     if (refusal !== undefined) sink.onFailed(token, refusal)

@@ -7,17 +7,16 @@ import { STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 const SLOTS = 4_096
 /** How long a key counts as contended after two changes of it have conflicted. */
 const CONTENDED_MS = 10_000
-/** A ballot that was promised longer ago was not overtaken by a change at the same time. */
+/** The refusal of an older ballot than this is no sign of a concurrent change. */
 const BALLOT_AGE_MS_MAX = 5_000
 /** The second half of a stamp names the node that has made it. */
 const TAG_AT = STAMP_BYTES / 2
 
 /**
- * Whether the refusal of a round shows that another node changes the key at the same time. A round
- * is also refused after a plain write of this node, and after a long idle time, in which a replica
- * has ended the round of the ballot that was promised ahead of time. A wrong answer only costs
- * time.
- * @param above The stamps that replicas have named.
+ * Whether the refusal of a Paxos round shows that another node changes the key at the same time.
+ * Two other causes are ruled out: a plain write of this node, and a ballot that was promised in
+ * advance but has been ended by a replica since. A wrong answer only costs time.
+ * @param above The stamps that the replicas have reported with their refusals.
  */
 export function showsContention(ballot: Buffer, above: readonly Buffer[], wallMs: number): boolean {
   if (wallMs - stampMs(ballot, 0) > BALLOT_AGE_MS_MAX) return false
@@ -50,17 +49,17 @@ export class ContendedKeys {
 }
 
 const WINDOW_MS = 1_000
-/** The window lasts at least this many round trips, so that enough rounds fit into it. */
+/** Across datacenters, the window lasts at least this many round trips, so several rounds fit. */
 const WINDOW_TRIPS = 16
 
 /**
- * Finds keys that this node changes again and again. Replicas promise the next ballot for them
- * ahead of time.
+ * Finds keys that this node changes again and again. For these, replicas promise the next ballot in
+ * advance, which saves the next Paxos round its prepare.
  */
 export class BusyKeys {
   private readonly sinceMs = new Float64Array(SLOTS)
   private readonly changes = new Uint32Array(SLOTS)
-  /** Without this, many keys that change once would make a slot look busy. */
+  /** The key that each slot counts. Otherwise many keys that change once would look busy. */
   private readonly hashes = new Uint32Array(SLOTS)
 
   /** @param changesMin A key with this many changes within the window is busy. */

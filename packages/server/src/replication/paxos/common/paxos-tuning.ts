@@ -11,35 +11,35 @@ const CACHE_SHARE_MAX = 1 / 128
 
 /** The thresholds and shortcuts of atomic operations. Only their cost depends on these. */
 export interface PaxosTuning {
-  /** A busy key's next ballot is promised with its cell, so the next round has no prepare. */
+  /** A busy key's accept also promises the next ballot, so the next round needs no prepare. */
   readonly promisesAhead: boolean
   /** A key with this many changes within a second will probably change again soon. */
   readonly busyChanges: number
-  /** The memory for last cells of busy keys. */
+  /** The size of `LastCells`, the cache of the latest cells of busy keys. */
   readonly lastCellsBytes: number
 
   /**
-   * A spare replica is asked after this time, as in a plain read. A decided cell waits as long for
-   * the next one of its key, before it leaves the home.
+   * Two delays: before a prepare also asks the replicas beyond a majority (`Hedges`), and before a
+   * decided cell is sent to other datacenters, in case a newer one replaces it (`CellSpreader`).
    */
   readonly holdMs: number
-  /** Decided cells leave the home early once more than this many wait. */
+  /** `CellSpreader` sends its cells early once more than this many wait. */
   readonly heldCells: number
-  /** The limit for all cells in an answer to a batch of calls of an earlier release. */
+  /** The most bytes of cells in the answer to a batch of calls from an earlier release. */
   readonly batchBytes: number
 
   /** A key's only replica needs neither promises nor locks. */
   readonly usesSoleReplica: boolean
-  /** There, an operation on a key that is not in use needs no queue either. */
+  /** On a key's only replica, an operation on a key that is not in use needs no queue either. */
   readonly runsImmediately: boolean
   /** A busy key is read first if the last operation on it changed nothing. */
   readonly remembersIdleKeys: boolean
   /** The SDK's operations are passed to the first live replica of their key. */
   readonly hasLeaders: boolean
 
-  /** The most operations in a round. The key's record must be able to list them all. */
+  /** The most operations in a round. The key's `SerialRecord` must be able to list them all. */
   readonly roundOperations: number
-  /** After this time a round begins no further operation: the node serves nothing meanwhile. */
+  /** After this time a round begins no further operation, because it blocks the event loop. */
   readonly roundWorkMs: number
   /** Replicas that answer this much later than the others are not waited for. */
   readonly patienceMs: number

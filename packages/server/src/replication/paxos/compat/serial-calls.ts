@@ -21,7 +21,7 @@ interface StepCall {
   readonly partition: number
   readonly key?: Buffer
   readonly cell?: Buffer
-  /** Of a prepare. */
+  /** `Step.ballot` of a prepare. */
   readonly ballot?: Buffer
   /** `Step.ballot` of an accept. */
   readonly next?: Buffer
@@ -140,7 +140,7 @@ export function serveCall(
   return SERIAL_PEERS.serve(own, (partition) => partition >= 0, method, params)
 }
 
-/** Takes only the fields that were checked for this kind. */
+/** Copies only the fields that `isCall` has validated for this kind of step. */
 function stepOf(kind: StepKind, call: StepCall): Step {
   const hasCell = kind === StepKind.accept || kind === StepKind.spread
   const key = hasCell ? cellKey(call.cell!, 0) : call.key!

@@ -1,6 +1,6 @@
 import { CassioError, type ControlMethod, errorToWire, type WireError } from '@cassiopeia/protocol'
 
-/** Releases up to 0.4.0 send several steps as one call, 'serial-many'. */
+/** Releases up to 0.4.0 send several Paxos requests as one call, 'serial-many'. */
 type BatchedCall = readonly [method: ControlMethod, params: unknown]
 
 /** `isLeft`: the result did not fit into the message, and the caller must ask for it alone. */
@@ -9,7 +9,7 @@ type BatchedAnswer =
   | { readonly fault: WireError }
   | { readonly isLeft: true }
 
-/** They send at most this many calls in a message. */
+/** Those releases send at most this many calls in a message. */
 export const CALLS_MAX = 256
 
 /**

@@ -18,15 +18,16 @@ import { type Acceptor, askReplica, type Step, StepKind, stepWith } from '../ste
 import { electorsOf } from './home-replicas'
 
 /**
- * Sends decided cells to the replicas outside the home. They take no part in rounds, so each atomic
- * cell that they hold is decided, and a local read may return it. A cell that reached them earlier
- * could be the lock of a `SETNX` that has failed.
+ * Sends decided cells to the replicas outside the home, that is, outside the datacenters that run
+ * Paxos. These replicas take no part in rounds, so each atomic cell that they hold is decided, and
+ * a local read may return it. If they got proposals, a read could return the value of a failed
+ * `SETNX`.
  *
- * 1. A cell waits for `holdMs`, and the next one of its key replaces it. The header of a large
- *    collection does not wait, or the cells of its changes would overtake it. If the home were
- *    lost then, they would not fit the last header that has arrived.
- * 2. It is sent to one replica of each datacenter, which passes it on to the others there.
- * 3. Replicas that miss it get a hint.
+ * 1. A cell waits for `holdMs`, and a newer cell of its key replaces it. The header of a large
+ *    collection does not wait, or its elements would arrive before it. If the home were lost then,
+ *    the elements would not match the last header that has arrived.
+ * 2. The cell is sent to one replica of each datacenter, which passes it on to the others there.
+ * 3. Replicas that miss the cell get a hint.
  *
  * Cells with a transaction's lock stay in the home. They would keep out plain writes, also while
  * the home is unreachable, and the cell that ends the lock follows anyway.
@@ -50,7 +51,6 @@ interface Waiting {
   readonly parent: StampText | undefined
 }
 
-/** See the top of this file. */
 export class CellSpreader {
   /** By the key's bytes as latin1. */
   private readonly waiting = new KeyMap<Waiting>()
@@ -66,13 +66,14 @@ export class CellSpreader {
     return this.waiting.size + this.sending
   }
 
-  /** @param cell Must be decided. @param parent See `Step`. */
+  /** @param cell Must be decided. @param parent See `Step.parent`. */
   add(partition: number, cell: Buffer, parent: StampText | undefined): void {
     if (isLocked(cell, 0)) return
     const name = cellKey(cell, 0).toString('latin1')
     const earlier = this.waiting.get(name)
     this.bytes += cell.length - (earlier?.cell.length ?? 0)
-    // If only the replaced cell has changed the key, watches must still learn of that change.
+    // If the new cell only rewrites the cell that it replaces, watches must still learn of that
+    // cell's change. So the earlier parent is kept.
     const isSame = earlier !== undefined && parent === versionOf(cell, 0)
     this.waiting.set(name, { partition, cell, parent: isSame ? earlier.parent : parent })
     const { heldCells, holdMs } = this.parts.tuning
@@ -81,7 +82,7 @@ export class CellSpreader {
     else this.timer ??= this.parts.timers.after(holdMs, () => this.sendAll())
   }
 
-  /** Resolves once one replica of this node's datacenter has the cell. */
+  /** Sends a cell to the replicas in this node's datacenter. Resolves once one of them has it. */
   spread(call: Step): Promise<unknown> {
     const view = this.parts.view()
     const { partition, cell, parent } = call
@@ -99,7 +100,7 @@ export class CellSpreader {
     )
   }
 
-  /** Sends all cells that wait, and holds no more. */
+  /** Sends all cells that wait. Later cells are sent immediately. */
   close(): void {
     this.closed = true
     this.sendAll()

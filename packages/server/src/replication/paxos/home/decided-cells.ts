@@ -7,20 +7,20 @@ import {
   versionOf,
 } from '@cassiopeia/protocol'
 
-/** The newest cell of a key that this node has seen decided since the record was opened. */
+/** The newest cell of a key that this node has seen decided during `DecidedCells.during`. */
 export interface DecidedCell {
   readonly key: Buffer
-  /** False as long as no round or look has ended. */
+  /** Whether a Paxos round or a majority read of the key has ended. */
   isSeen: boolean
-  /** Undefined if the key has none. */
+  /** Undefined if the key has no cell. */
   newest: Buffer | undefined
-  /** Like `newest`, but without a later cell that only adds a lock. */
+  /** Like `newest`, but ignores a later cell that only adds a transaction's lock. */
   cell: Buffer | undefined
 }
 
 /**
- * Collects what rounds and looks find out about some keys. An operation that has ended on this node
- * has seen nothing newer, so its cells need not be read again. Pure.
+ * Collects the decided cells that this node's Paxos rounds and majority reads see while some work
+ * runs. The work cannot have seen anything newer, so its keys need not be read again. Pure.
  */
 export class DecidedCells {
   /** By the key's bytes as latin1. */
@@ -56,7 +56,7 @@ export class DecidedCells {
       record.isSeen = true
       if (cell === undefined || !isNewer(cell, record.newest)) continue
       record.newest = cell
-      // A lock keeps plain writes out wherever its cell goes.
+      // Prefer the unlocked cell: a lock would keep out plain writes wherever the cell is sent.
       const isSame = record.cell !== undefined && versionOf(record.cell, 0) === versionOf(cell, 0)
       if (!isSame || !isLocked(cell, 0)) record.cell = cell
     }

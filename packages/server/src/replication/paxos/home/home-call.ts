@@ -2,18 +2,18 @@ import { CassioError, isListOf, isSerial } from '@cassiopeia/protocol'
 import { fieldsOf } from '../../../cluster/topology/peer-interface'
 import { isCell, isKey } from '../steps/step-format'
 
-/** The calls that a node outside the home forwards whole. */
+/** The calls that a node forwards whole to a key's home, the datacenters that run Paxos. */
 export type ForwardedMethod = 'serial' | 'transaction' | 'resp'
 
-/** The data that travels to the home with an operation. */
+/** The data that travels to the home with an operation. The rules are those of `home.ts`. */
 export interface CarriedCells {
-  /** The home applies these cells first (rule 1). */
+  /** The newest plain cells of the sender's datacenter. The home applies them first (rule 1). */
   readonly plain: readonly Buffer[]
   /** The operation's keys, as far as they are known. */
   readonly keys: readonly Buffer[]
   /** Whether the answer must have the decided cells (rule 2). */
   readonly wantsCells: boolean
-  /** The epoch of the map by which the node has looked for plain cells. */
+  /** The epoch of the cluster map that the sender used to look for plain cells. */
   readonly epoch: number
 }
 
@@ -32,7 +32,7 @@ export interface HomeAnswer<Result = unknown> {
   readonly left: readonly Buffer[]
   /** The highest version of the keys' rows in the home's map. */
   readonly version: number
-  /** That version is above `CarriedCells.epoch`, so this call has done nothing. */
+  /** `version` is above `CarriedCells.epoch`, so this call has done nothing. */
   readonly isMapOld?: boolean
 }
 

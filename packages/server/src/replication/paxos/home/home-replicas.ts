@@ -9,18 +9,21 @@ import {
 import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../../cluster/topology/row-levels'
 
-/** Which replicas of a row belong to its home. Replicas are bits in the order of `targets`. */
+/**
+ * Tells which replicas of a partition belong to its home, the datacenters that run Paxos. Sets of
+ * replicas are bit masks over `Row.targets`.
+ */
 
 const { QUORUM, LOCAL_ONE, LOCAL_QUORUM, EACH_QUORUM, ALL } = ConsistencyLevel
 
-/** Whether a datacenter serves its own LOCAL levels: it counts, and is not the home. */
+/** Whether a datacenter is outside the home, and its replicas serve its own LOCAL levels. */
 export function countsOutside(scheme: Scheme | undefined, datacenter: string): boolean {
   return scheme?.some((each) => each.datacenter === datacenter && !each.isHome) ?? false
 }
 
 /**
- * Returns the replicas that take part in rounds: those that count for QUORUM, now or after the
- * move, and a node that is copying the partition in the home.
+ * Returns the replicas that take part in Paxos rounds: those that count for QUORUM, now or after
+ * the partition's move, and a node that is copying the partition in the home.
  */
 export function electorsOf(view: ClusterView, row: Row): number {
   const { scheme, move, targets } = row
@@ -31,14 +34,14 @@ export function electorsOf(view: ClusterView, row: Row): number {
   return joinsHome ? replicas | (1 << targets.indexOf(move.joiner)) : replicas
 }
 
-/** Whether a level promises anything among the clients of a datacenter outside the home. */
+/** Whether a level gives guarantees to the clients of a datacenter outside the home. */
 export function reachesOutside(level: ConsistencyCode): boolean {
   return level === LOCAL_QUORUM || level === LOCAL_ONE || level === EACH_QUORUM || level === ALL
 }
 
 /**
- * Returns the groups that a level requires outside the home; undefined if there are none. ALL
- * promises no more than EACH_QUORUM, so it gets the same groups.
+ * Returns the part of a level's quorum that lies outside the home; undefined if there is none. ALL
+ * guarantees no more than EACH_QUORUM, so it is treated as that.
  */
 export function outsideQuorumOf(
   view: ClusterView,
@@ -52,7 +55,7 @@ export function outsideQuorumOf(
   return outside.length === 0 ? undefined : new ReplicaQuorum(outside)
 }
 
-/** Returns the same quorum with the bits that its replicas have among `seats`. */
+/** Returns the same quorum, with its bit masks over `seats` instead of `row.targets`. */
 export function quorumAmong(
   row: Row,
   { groups }: ReplicaQuorum,

@@ -49,27 +49,29 @@ import { OutsideReplicas } from './outside-replicas'
 import { PlainGuard } from './plain-guard'
 
 /**
- * Atomic operations in a cluster with datacenters. Only the home takes part in rounds
- * (`home-replicas`), and the other replicas get decided cells (`cell-spreader`). These replicas
- * acknowledge plain writes that the home has not seen yet, and answer reads without it. Three rules
- * keep the two kinds of operations in order for their clients:
+ * Atomic operations in a cluster with datacenters. Only the replicas in a key's home datacenters
+ * take part in Paxos rounds (`home-replicas.ts`). The replicas outside the home get decided cells
+ * (`cell-spreader.ts`). At the LOCAL levels they also acknowledge plain writes that the home has
+ * not seen yet, and answer reads without the home. Three rules keep plain and atomic operations in
+ * order for their clients:
  *
- * 1. Before an atomic operation, its node reads the keys at the client's level, and sends the
- *    newest plain cells along. The home applies each as if it had come in time, if it is above the
- *    key's precedence (`Task.plain`). Otherwise `SET` and then `EXPIRE` would find no key.
+ * 1. Before an atomic operation, the client's node reads the keys at the client's level, and sends
+ *    the newest plain cells along. The home applies each such cell first, if it is newer than the
+ *    key's last change (`Task.plain`). Otherwise `SET` and then `EXPIRE` would find no key.
  * 2. The decided cells come back with the answer, and are stored at the client's level before the
- *    client gets it. Otherwise `GET` after `INCR` would return the old number.
- * 3. A replica outside the home refuses an atomic cell that would hide its plain one
- *    (`plain-guard`). Otherwise a refused `SETNX` of any other client would undo the write.
+ *    client gets the answer. Otherwise `GET` after `INCR` would return the old number.
+ * 3. A replica outside the home refuses an atomic cell that would hide a newer plain write, and
+ *    sends that write to the home (`plain-guard.ts`). Otherwise even a refused `SETNX` of any other
+ *    client would undo the write.
  *
- * A node outside the home forwards an operation whole (`home-call`), so it crosses the long link
- * once. An operation that is a function of this node cannot travel. The node then runs the rounds
- * itself, under the same rules, and each phase crosses the link.
+ * A node outside the home forwards an operation whole (`home-call.ts`), so it crosses the link
+ * between the datacenters once. An operation that is a closure on this node cannot be forwarded.
+ * The node then runs the rounds itself, under the same rules, and each phase crosses the link.
  *
  * @see docs/internals/datacenters.md
  */
 
-/** The methods of `SerialService` that run rounds and looks. */
+/** The part of `SerialService` that `Home` uses. */
 interface Rounds {
   run(
     key: Buffer,
@@ -101,21 +103,21 @@ export interface HomeParts {
   readonly tuning: PaxosTuning
 }
 
-/** An atomic operation, as far as the rules concern it. */
+/** What the three rules need to know about an atomic operation. */
 export interface HomeRequest<Result> {
   readonly keys: readonly Buffer[]
   /** The keyspace in which a script without declared keys runs. By default 0. */
   readonly keyspaceId?: number | undefined
   /** The client's level for plain requests. LOCAL_QUORUM if it is unknown. */
   readonly level?: ConsistencyCode | undefined
-  /** A plain request has become this operation, and keeps the promises of any level. */
+  /** A plain request has become this operation, so its level's guarantees must still hold. */
   readonly isPlain?: boolean
   readonly deadlineMs: number
   /** An earlier attempt may have taken effect. */
   readonly isRepeat?: boolean | undefined
-  /** Returns the keys that it has changed, which may be more than `keys`. */
+  /** Returns the keys that the operation has changed, which may be more than `keys`. */
   readonly changedBy?: ((result: Result) => Iterable<Buffer>) | undefined
-  /** Another node may run the rounds, so cells that this one sees meanwhile may be older. */
+  /** Another node may run the rounds, so the cells that this node sees decided may be older. */
   readonly mayRunElsewhere?: boolean
 }
 
@@ -127,8 +129,8 @@ const CELL_BYTES_MAX = 1024 * 1024
 /** At most this many plain cells are taken to the home by rule 3 at a time. */
 const RESCUES_MAX = 1_024
 /**
- * Operations that wait for another datacenter do not count at the `RequestGate`, or a cut that is
- * not noticed yet would stop local requests. These limits bound them instead.
+ * Limits on the operations that wait for another datacenter. These do not count at the
+ * `RequestGate`: otherwise a cut link would stop local requests until the cut is noticed.
  */
 const REQUESTS_MAX = 4_096
 const SENT_BYTES_MAX = 32 * 1024 * 1024
@@ -137,7 +139,6 @@ const FETCHES_MAX = 16
 const RESCUE_MS = 5_000
 const MAP_POLL_MS = 10
 
-/** See the top of this file. */
 export class Home {
   readonly trips: TripTimes = new TripTimes()
   readonly contendedLocks: ContendedKeyLocks
@@ -147,7 +148,7 @@ export class Home {
   private readonly outside: OutsideReplicas
   /** The keys that rule 3 is taking to the home, as latin1. */
   private readonly rescuing = new KeySet()
-  /** The transactions that wait for an earlier one of their line. */
+  /** The number of transactions that wait in `ForwardedTransactions` behind an earlier one. */
   queued = 0
   private requests = 0
   private sentBytes = 0
@@ -204,12 +205,12 @@ export class Home {
       : scope.keys.some((key) => this.isAway(key))
   }
 
-  /** Whether none of the keys is at home in this node's datacenter. */
+  /** Whether this node is outside the home of every key. */
   areAllAway(scope: HomeScope): boolean {
     return this.isAnyAway(scope) && scope.keys.every((key) => this.isAway(key))
   }
 
-  /** Returns the scheme of the lowest key; without keys, one of the keyspace. */
+  /** Returns the scheme (replicas by datacenter) of the lowest key, or else of the keyspace. */
   schemeOf({ keys, keyspaceId = 0 }: HomeScope): Scheme | undefined {
     if (keys.length > 0) return this.rowOf(lowestOf(keys)).scheme
     const view = this.parts.view()
@@ -222,9 +223,9 @@ export class Home {
   }
 
   /**
-   * Returns the other node that should carry out a change of these keys: the leader of the lowest.
-   * In a wide home that holds even without contention. A few rounds that collide there take as long
-   * as a client waits.
+   * Returns the node that should carry out a change of these keys: the leader of the lowest key.
+   * Undefined if this node should. If the home has several datacenters, changes go to the leader
+   * even without contention, because a few colliding rounds there use up a client's whole timeout.
    */
   leaderFor(keys: readonly Buffer[]): PeerLink | undefined {
     if (keys.length === 0) return undefined
@@ -239,7 +240,10 @@ export class Home {
     return seatsAmong(row, electorsOf(view, row)).includes(view.ownIndex)
   }
 
-  /** @param level Its replicas are added to those of rounds, and its quorum is returned. */
+  /**
+   * Returns the replicas to ask for a partition: those that take part in rounds, plus those that
+   * `level` needs. The returned quorum is that of `level`.
+   */
   electorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeElectors {
     const row = view.rowOf(partition)
     const { joint } = quorumOf(row, level)
@@ -264,7 +268,7 @@ export class Home {
     return this.outside.hasAtomicChange(key, since, deadlineMs)
   }
 
-  /** Runs an operation whose rounds this node coordinates. @throws its errors; CassioError. */
+  /** Runs `work`, whose rounds this node coordinates. @throws its errors; CassioError. */
   run<Result>(homeRequest: HomeRequest<Result>, work: () => Promise<Result>): Promise<Result> {
     const { keys, changedBy, deadlineMs } = homeRequest
     const level = levelOf(homeRequest)
@@ -275,7 +279,8 @@ export class Home {
         this.carryOut(carried, homeRequest, work),
       )
     }
-    // Rule 2 also holds for undeclared keys, and if this datacenter has begun to count meanwhile.
+    // Rule 2 also holds for keys that a script has not declared, and if this datacenter has begun
+    // to serve the LOCAL levels meanwhile.
     return work().then(async (result) => {
       const outside = [...keys, ...(changedBy?.(result) ?? [])].filter(isOutside)
       if (outside.length > 0) await this.storeDecided(outside, level, deadlineMs).catch(inDoubt)
@@ -284,10 +289,10 @@ export class Home {
   }
 
   /**
-   * Applies rules 1 and 2 around an operation.
-   * @param travel Has the operation carried out, by `send` or `carryOut`. It is called again if the
-   *   answer says `isMapOld`.
-   * @throws its errors; CassioError.
+   * Applies the outside node's part of rules 1 and 2 around an operation.
+   * @param travel Carries the operation out, through `send` or `carryOut`. It is called again if
+   * the answer says `isMapOld`.
+   * @throws the errors of `travel`; CassioError.
    */
   async runFromOutside<Result>(
     homeRequest: HomeRequest<Result>,
@@ -337,19 +342,19 @@ export class Home {
     }
   }
 
-  /** Runs an operation between the home's parts of rules 1 and 2. */
+  /** The home's side: applies the plain cells, runs `work`, and collects the decided cells. */
   async carryOut<Result>(
     { plain, keys, wantsCells, epoch }: CarriedCells,
     { deadlineMs, isRepeat, changedBy, mayRunElsewhere = false }: Omit<HomeRequest<Result>, 'keys'>,
     work: () => Promise<Result>,
   ): Promise<HomeAnswer<Result>> {
-    // By a later map, the client's datacenter may count, and have writes that were not read.
+    // Under the newer map, the client's datacenter may hold writes that rule 1 has not read.
     if (wantsCells && this.versionOf(keys) > epoch) {
       const version = this.versionOf(keys)
       return { result: null as Result, cells: [], left: [], version, isMapOld: true }
     }
     await Promise.all(plain.map((cell) => this.applyPlain(cell, deadlineMs))).catch((error) => {
-      // The outcome of an earlier write says nothing about this operation.
+      // The error is about a plain cell. It says nothing about whether this operation was applied.
       const applied = isRepeat === true ? 'unknown' : 'none'
       throw new CassioError(error.code, error.message, { causes: error.causes, applied })
     })
@@ -369,8 +374,8 @@ export class Home {
 
   /**
    * Serves the call 'at-home'.
-   * @param answer Serves the call that it carries.
-   * @param nextNode Returns the node that should serve it instead, because its keys are contended.
+   * @param answer Serves the forwarded call inside it.
+   * @param nextNode Returns the node that should serve the call instead, if its keys are contended.
    */
   async answer(
     params: unknown,
@@ -406,7 +411,7 @@ export class Home {
   }
 
   /**
-   * Runs an empty round, which finishes an open one, and returns its cell.
+   * Runs an empty round, which finishes any open round, and returns the decided cell.
    * @throws CassioError as `SerialService.run`.
    */
   async decideAgain(key: Buffer, deadlineMs: number): Promise<Buffer> {
@@ -417,7 +422,7 @@ export class Home {
     throw new CassioError('CASSIO_OVERLOADED', 'a transaction must end before the key is written')
   }
 
-  /** The home's part of rule 1. Usually the write itself has arrived first. */
+  /** The home's part of rule 1. Usually the write has already arrived by normal replication. */
   private async applyPlain(plain: Buffer, deadlineMs: number): Promise<void> {
     const { serial } = this.parts
     const key = cellKey(plain, 0)
@@ -431,7 +436,7 @@ export class Home {
   private async storeOutside(answer: HomeAnswer, level: ConsistencyCode, deadlineMs: number) {
     if (!reachesOutside(level)) return
     const { view, timers, time } = this.parts
-    // By the home's map, this datacenter may have begun to count.
+    // Wait for the home's map: under it, this datacenter may have begun to serve LOCAL levels.
     while (view().map.epoch < answer.version) {
       if (this.closed || time.refresh() >= deadlineMs) {
         throw new CassioError('CASSIO_TIMEOUT', "this node does not have the home's map yet")
@@ -451,7 +456,10 @@ export class Home {
     if (error !== undefined) throw error
   }
 
-  /** The second half of rule 3. If it fails, the next hint or comparison meets the cell again. */
+  /**
+   * The second half of rule 3: takes a plain cell to the home. If that fails, the next hint or
+   * repair finds the conflict again.
+   */
   private async rescue(plain: Buffer): Promise<void> {
     const { serial, time } = this.parts
     const key = cellKey(plain, 0)
@@ -484,8 +492,9 @@ export class Home {
 }
 
 /**
- * Returns the level of rules 1 and 2. Reads and writes at EACH_QUORUM include the home, so their
- * clients need neither, and their atomic operations go on while another datacenter is down.
+ * Returns the level for rules 1 and 2. Clients at EACH_QUORUM need neither rule, because their
+ * reads and writes include the home. So their atomic operations go on while another datacenter is
+ * down.
  */
 function levelOf({
   level,
@@ -513,7 +522,7 @@ function onlyPlain(cell: Buffer): HomeCall {
   return { plain: [cell], keys: [], wantsCells: false, epoch: 0 }
 }
 
-/** Returns the cells that fit into a number of bytes, and the others. */
+/** Returns the cells that fit into `bytesMax`, and the others. */
 function fitting(cells: readonly Buffer[], bytesMax: number): [Buffer[], Buffer[]] {
   const parted: [Buffer[], Buffer[]] = [[], []]
   let bytes = 0

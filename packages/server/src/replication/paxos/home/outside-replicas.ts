@@ -35,13 +35,16 @@ export interface OutsideReplicasParts {
   readonly isClosed: () => boolean
 }
 
-/** Reads and writes the replicas that a client's level requires outside the home. */
+/**
+ * Reads and writes the replicas that a client's level requires outside the home (the datacenters
+ * that run Paxos). This serves rules 1 and 2 of `home.ts`.
+ */
 export class OutsideReplicas {
   constructor(private readonly parts: OutsideReplicasParts) {}
 
   /**
-   * Rule 1: returns the newest plain cell of a key at a level. An atomic cell with a higher stamp
-   * does not replace it, because that one may have the older value.
+   * Rule 1: returns the newest plain cell of a key at a level. Atomic cells are ignored, even with
+   * a higher stamp: a round that missed the plain write has rewritten the older value.
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   async newestPlain(
@@ -60,7 +63,7 @@ export class OutsideReplicas {
     throw new CassioError('CASSIO_UNAVAILABLE', message, { causes, advice })
   }
 
-  /** Whether a local quorum shows an atomic cell whose last change is not before a stamp. */
+  /** Whether a local quorum has an atomic cell whose last change is at or after `since`. */
   async hasAtomicChange(key: Buffer, since: StampText, deadlineMs: number): Promise<boolean> {
     let isFound = false
     await this.askUntilMet(key, ConsistencyLevel.LOCAL_QUORUM, deadlineMs, async (peer, look) => {
@@ -128,7 +131,7 @@ export class OutsideReplicas {
       )
       if (verdict?.isReached === true) return undefined
       const causes = verdict?.causes ?? []
-      // A replica that is down would keep the client waiting until its deadline.
+      // Retry only for busy replicas: one that is down would delay the client until its deadline.
       const isBusy = causes.some(({ code }) => isOfKind(code, 'busy'))
       if (!isBusy || leftMs() === 0 || this.parts.isClosed()) return causes
       await sleep(timers, Math.min(leftMs(), backoffMs(attempts, REST_MS_MIN, REST_MS_MAX)))
@@ -136,7 +139,7 @@ export class OutsideReplicas {
   }
 }
 
-/** A plain write to which `cell` yields is the newer one, although its version is lower. */
+/** A plain write also counts as newer if `cell` yields to it: see `Effect.yields`. */
 function isAtLeastAsNew(held: Buffer, cell: Buffer): boolean {
   return versionOf(held, 0) >= versionOf(cell, 0) || precedenceOf(held, 0) > precedenceOf(cell, 0)
 }

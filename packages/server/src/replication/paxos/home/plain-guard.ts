@@ -4,15 +4,16 @@ import { hides } from '../../replica/hides'
 import type { CellGuard } from '../../replica/local-replica'
 
 /**
- * Rule 3: a replica outside the home refuses an atomic cell that would hide its plain one.
+ * Rule 3 of `home.ts`: a replica outside the home (the datacenters that run Paxos) refuses an
+ * atomic cell that would hide a newer plain write.
  *
- * A round writes its key again under a new stamp, even if nothing has changed. If it has missed a
- * write at LOCAL_QUORUM that was still on its way to the home, its cell has the old value and the
- * higher stamp. Taking it would undo a write that this datacenter has acknowledged. So the replica
- * keeps its cell, and takes it to the home (rule 1), from where a cell with that value comes back.
+ * A Paxos round writes its key again under a new stamp, even if nothing has changed. The round may
+ * have missed a write at LOCAL_QUORUM that was still on its way to the home. Its cell then has the
+ * old value and the higher stamp, and storing it would undo an acknowledged write. So the replica
+ * keeps its plain cell and sends it to the home, which later returns a cell with that value.
  */
 
-/** If plain writes have interrupted this many reads of a key, its atomic cell must come again. */
+/** A check reads again if a plain write arrives meanwhile, but gives up after this many reads. */
 const READS_MAX = 4
 
 export interface PlainGuardParts {
@@ -23,9 +24,8 @@ export interface PlainGuardParts {
   readonly onKept: (plain: Buffer) => void
 }
 
-/** Checks atomic cells against this node's store. */
 export class PlainGuard implements CellGuard {
-  /** By hash: the checks that wait for a read, and the plain cells that have come meanwhile. */
+  /** By key hash: how many checks wait for a read, and how many plain cells came meanwhile. */
   private readonly reading = new Map<number, { checks: number; arrivals: number }>()
 
   constructor(private readonly parts: PlainGuardParts) {}

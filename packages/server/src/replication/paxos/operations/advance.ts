@@ -31,27 +31,30 @@ import type { ElementSession } from '../../headers/element-session'
 import { isLater } from '../../replica/promises'
 
 /**
- * Carries out the operations of a round on the newest cell of a key, and builds the next cell. For
- * each operation, in order:
+ * Carries out the operations of a Paxos round on the newest cell of a key, and builds the next
+ * cell. A cell of an atomic operation has a record (`SerialRecord`), which lists the key's recent
+ * operations by name, with their results. For each operation, in order:
  *
  * 1. If another transaction has locked the key, the operation waits.
- * 2. If the cell's record lists the operation already, the recorded result is returned. So an
- *    operation that is repeated takes effect once.
- * 3. If the operation is a repeat, and the record no longer goes back to its first attempt, it is
+ * 2. If the record lists the operation already, the recorded result is returned. So an operation
+ *    that is retried takes effect once.
+ * 3. If the operation is a retry, and the record no longer goes back to its first attempt, it is
  *    unknown whether it was done. It is not run, because a second run could not be undone.
  * 4. Otherwise it runs on the value that the operations before it have left, and gets a stamp of
  *    its own. An operation that throws changes nothing.
  *
- * The next cell has the value, the lock, the fence and the record. Its stamp is the ballot. It must
- * be written even if no operation has changed anything: perhaps only a minority of the replicas has
- * the newest cell, and what was read from it must not disappear.
+ * The next cell has the value, the lock, the fencing token and the record. Its stamp is the ballot.
+ * It must be written even if no operation has changed anything: perhaps only a minority of the
+ * replicas has the newest cell, and what was read from it must not disappear.
+ *
+ * A `Moment` is the time half of a stamp, without the node's tag.
  */
 
 /** A transaction's lock on a key, as an operation finds it. */
 export interface HeldLock extends KeyLock {
   /**
-   * A minority of the replicas has taken a plain write since the lock. It is ordered after the
-   * transaction.
+   * A minority of the replicas has taken a plain write since the lock was set. That write is
+   * ordered after the transaction.
    */
   readonly isOverwritten: boolean
 }
@@ -64,7 +67,7 @@ export interface KeyState {
   /** The highest fencing token of any write so far. */
   readonly fence: Moment
   readonly owner?: KeyOwner | undefined
-  /** See `SerialRecord`. */
+  /** A plain write above this stamp replaces the value. Undefined: the same as `changed`. */
   readonly precedence?: StampText | undefined
   /** Only operations of transactions find a lock: others wait until it is gone. */
   readonly lock?: HeldLock | undefined
@@ -78,25 +81,23 @@ export interface Effect {
   readonly isSilent?: boolean
   /** Plain data, returned to the caller. */
   readonly result: unknown
-  /**
-   * Keep the result even if nothing has changed, so that a repeated request gets the same answer.
-   */
+  /** Record the result even if nothing has changed, so that a retry gets the same answer. */
   readonly isKept?: boolean
   /**
-   * The operation changes nothing because its change is already there. That change is acknowledged
-   * only now.
+   * The operation changes nothing, because an earlier attempt has already made its change. That
+   * change is acknowledged only now.
    */
   readonly isDoneBefore?: boolean
   /**
-   * The write's fencing token, if it has one. Only a plain write lowers the one that it found.
-   * Without `next`, it raises the key's fence, and the key keeps its version.
+   * The write's fencing token, if it has one. Only a plain write may lower the key's token. Without
+   * `next`, this only raises the key's token, and the key keeps its version.
    */
   readonly fence?: Moment
-  /** The owner of `next`. By default it is that of `ownerAfter`. */
+  /** The owner of `next`. By default `ownerAfter` chooses it. */
   readonly owner?: KeyOwner
   /**
-   * No client has asked for this change now, so it yields to every plain write that would have
-   * replaced the value before it, also to one that is still in another datacenter.
+   * No client has asked for this change now (a lease has ended, for example). So it yields to every
+   * plain write that is newer than the previous value, even one still in another datacenter.
    */
   readonly yields?: boolean
   /** Undefined: the lock stays as it is; null: the key is unlocked. */
@@ -105,48 +106,46 @@ export interface Effect {
 
 export interface Task {
   /**
-   * The names of the operation, the same in each attempt. A plain write has one for each stamp that
-   * it has tried.
+   * The names (unique tokens) of the operation, the same in each attempt. A plain write has one for
+   * each stamp that it has tried.
    */
   readonly tokens: readonly StampText[]
-  /** This node has chosen the name, and no other knows it. See `KeyQueue.takeBefore`. */
+  /** This node has chosen the name, and no other node knows it. See `KeyQueue.takeBefore`. */
   readonly isNamedHere?: boolean | undefined
   /** The operation may have taken effect already. */
   readonly isRepeat: boolean
-  /** A client may repeat it through another node, so its result is kept with the key. */
+  /** A client may retry the operation through another node, so the key records its result. */
   readonly isNamed: boolean
   /** Whether running the operation twice does no harm. */
   readonly mayRepeat: boolean
   /**
-   * A plain write. If `isRepeat` is set, the stamp of its first attempt is unknown. It runs again
-   * if only plain writes have changed the key since. If an atomic operation has run on top of one
-   * of these, that one may have been this write, so it must not run again.
+   * The operation is a plain write. With `isRepeat`, the stamp of its first attempt is unknown. The
+   * write runs again if only plain writes have changed the key since. If an atomic operation has
+   * built on one of those writes, that may have been the first attempt, so it must not run again.
    */
   readonly isPlain?: boolean | undefined
-  /** The result of each attempt, by the moment of the ballot that the attempt had. */
+  /** The result of each attempt, by the moment of that attempt's ballot. */
   readonly results: Map<Moment, unknown>
   /** The operation belongs to a transaction, or ends one, so it does not wait for locks. */
   readonly seesLocks?: boolean | undefined
   /** The operation's transaction. The operation waits only for locks of other transactions. */
   readonly transaction?: StampText | undefined
   /**
-   * The same node will write the key again soon, so replicas promise the next ballot with this one.
-   * False: this operation is no reason for such a promise, even on a busy key.
+   * This node will write the key again soon, so the round asks replicas to promise its next ballot
+   * in advance. False: this operation is no reason for such a promise, even on a busy key.
    */
   readonly comesBack?: boolean | undefined
-  /**
-   * The result if it is no longer known whether the operation was done. Undefined: that is an
-   * error.
-   */
+  /** The result if it is no longer known whether the operation was done. Unset: an error. */
   readonly ifForgotten?: unknown
   /**
-   * A plain cell from outside the home. If its stamp is above the key's precedence, it takes effect
-   * in place of `run`, as if it had arrived in time. The task's name must be later than its stamp.
+   * A plain cell from outside the home datacenters (rule 1 of `home.ts`). If its stamp is above
+   * `KeyState.precedence`, it takes effect in place of `run`, as if it had arrived in time. The
+   * task's name must be later than the cell's stamp.
    */
   readonly plain?: Buffer | undefined
   /**
    * @param stamp The stamp that a change will get.
-   * @param elements Opens large collections. If it has guessed wrong, the operation runs again.
+   * @param elements Opens large collections. If it guesses an element wrong, `run` is called again.
    * @throws Error if the operation cannot run on this state. Nothing changes then.
    */
   run(keyState: KeyState, stamp: StampText, elements?: ElementSession): Effect
@@ -168,7 +167,7 @@ export const REMEMBERED_MAX = 64
 const HISTORY_MAX = 1_024
 const REMEMBERED_MS = 60_000
 const NOTHING = Buffer.alloc(0)
-/** The kept result of a plain write has one byte more than others, which marks it. */
+/** The size of a plain write's recorded result. One extra byte marks it as a plain write's. */
 const PLAIN_RESULT_BYTES = 10
 
 export interface Advance {
@@ -178,9 +177,9 @@ export interface Advance {
   readonly hasEffect: boolean
   /** Whether the operations have left a new value. */
   readonly isChanged?: boolean
-  /** The version stays, but a change in it is acknowledged only now: an earlier round made it. */
+  /** The key keeps its version, but an earlier round's change is acknowledged only now. */
   readonly confirms?: boolean
-  /** The operations of the cell, if its record does not list all that are known. */
+  /** Set if more operations are known than the cell's record can list. */
   readonly history?: History | undefined
 }
 
@@ -195,15 +194,15 @@ export interface AdvanceInput {
   readonly tasks: readonly Task[]
   /** Values that have expired by then are absent. */
   readonly wallMs: number
-  /** Called after each operation. Once it returns false, the others get no outcome. */
+  /** Called between operations. Once it returns false, the remaining ones get no outcome. */
   readonly shouldContinue?: (() => boolean) | undefined
   /** The lock on the key. */
   readonly held?: HeldLock | undefined
-  /** Operations that the record does not list. Ignored if it belongs to another cell. */
+  /** Operations that the record no longer lists. Ignored unless it belongs to `newest`. */
   readonly history?: History | undefined
   /** See `Task.run`. */
   readonly elements?: ElementSession | undefined
-  /** Returns the value to store in place of the one that the operations have changed. */
+  /** Converts a changed value into the value that is stored. */
   readonly toStored?: ((value: StoredValue) => StoredValue) | undefined
 }
 
@@ -238,11 +237,12 @@ export function advance(input: AdvanceInput): Advance {
     invariant(isLater(ballot, 0, plain, CELL_STAMP_AT), 'a plain cell is older than its round')
     const record = recordBefore(plain, NEVER)
     if (record.changed > (keyState.precedence ?? keyState.changed)) {
-      // Watches have seen the change that yields, so the write needs a later version than that.
+      // If the key's last change yields to this older write (`Effect.yields`), watches have seen
+      // that change already. So the write needs a new version above it.
       const isBehind = record.changed <= keyState.changed
       keyState = keyStateOf(plain, wallMs)
       if (isBehind) keyState = { ...keyState, changed: stamp, precedence: record.changed }
-      // Operations since its stamp have changed nothing, but their results must stay known.
+      // Operations since the write's stamp have changed nothing, but their results must stay known.
       done = [...record.done, ...done.filter((each) => each.at > record.since)]
       if (record.since > since) since = record.since
       isAfterPlain = isAllPlain({ ...record, since, done })
@@ -314,8 +314,8 @@ export function advance(input: AdvanceInput): Advance {
   invariant(owner === undefined || fence !== NEVER, 'only a key with a fence has an owner')
   invariant(precedence === undefined || momentOf(precedence) <= at, 'a precedence lies in the past')
   const isWaiting = outcomes.length > 0 && outcomes.every(({ state }) => state === 'locked')
-  // A plain write that has come since the lock must stay above it, so only the operation that ends
-  // the transaction writes the next cell.
+  // Write no cell if all operations wait. Nor if a plain write has come since the lock: it must
+  // stay ordered after the transaction, so only the operation that unlocks writes the next cell.
   if (isWaiting || (lock !== undefined && lock === held && held.isOverwritten)) {
     return { cell: undefined, outcomes, hasEffect: false }
   }
@@ -342,7 +342,7 @@ export function advance(input: AdvanceInput): Advance {
   }
 }
 
-/** A key keeps its fence when it is deleted, so that it still refuses older tokens. */
+/** A key keeps its fencing token when it is deleted, so that it still refuses older tokens. */
 function afterWrite(
   key: Buffer,
   before: KeyState,
@@ -361,8 +361,8 @@ function afterWrite(
 }
 
 /**
- * Whether a caller may ask later if the operation was done. One that may be repeated is run again
- * instead, and need not be remembered.
+ * Whether the record must list the operation, because a retry may ask if it was done. An operation
+ * that is safe to repeat is simply run again.
  */
 function isAskedFor({ isNamed, isPlain, mayRepeat }: Task): boolean {
   return isNamed || isPlain === true || !mayRepeat
@@ -373,10 +373,10 @@ function belongsTo({ stamp }: History, cell: Buffer | undefined): boolean {
 }
 
 /**
- * Returns the stamp of an operation that `others` operations follow in its round. If they shared a
- * stamp, a read between two of them would see a value with the stamp of the next one, and a later
- * write on condition of that stamp would wrongly succeed. The stamps differ only in their random
- * tags, so no stamp of another node lies between them.
+ * Returns the stamp of an operation that is followed by `others` operations in its round. Each
+ * needs its own stamp. Otherwise a read between two of them would see a value with the stamp of the
+ * next one, and a later write on condition of that stamp would wrongly succeed. The stamps differ
+ * only in their random tags, so no stamp of another node lies between them.
  */
 function stampBefore(last: StampText, others: number): StampText {
   if (others === 0) return last
@@ -422,11 +422,12 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   const { changed, fence, owner, precedence, lock, done } = record
   if (done.length === 0) return record
   const oldestMs = Math.max(0, stampTextMs(at) - REMEMBERED_MS)
-  // The oldest are first.
+  // `done` has the oldest operations first.
   let from = Math.max(0, done.length - max)
   while (from < done.length && stampTextMs(done[from]!.at) < oldestMs) from += 1
   if (from > 0 && isAllPlain(record)) {
-    // The oldest write that is kept stands for a plain cell, so plain writes can still be repeated.
+    // Keep at least one write, and begin the record at it, as after a plain cell. `isAllPlain` then
+    // stays true, so plain writes can still be retried.
     const plain = done.slice(Math.min(from, done.length - 1))
     return { changed, since: plain[0]!.at, fence, owner, precedence, lock, done: plain }
   }
@@ -437,12 +438,10 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   return { changed, since, fence, owner, precedence, lock, done: kept }
 }
 
-/**
- * Whether all changes since some plain write were plain writes, too, as far as the record shows.
- */
+/** Whether the record begins with a plain write, and lists only plain writes after it. */
 function isAllPlain({ since, done }: SerialRecord): boolean {
-  // Only the first entry can stand for a plain cell. A later one with the moment of its name is an
-  // operation that got its ballot in the same millisecond.
+  // An entry for a plain cell has `at` equal to its name's moment, and comes first. A later entry
+  // like that is an atomic operation that got its ballot in the same millisecond as its name.
   const isPlain = ({ token, at, result }: DoneOperation, i: number) =>
     (i === 0 && at === momentOf(token)) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
   return done[0]?.at === since && done.every(isPlain)
@@ -454,9 +453,9 @@ function resultToKeep({ isPlain, isNamed }: Task, result: unknown, stamp: StampT
 }
 
 /**
- * Encodes a result, with a compact form for common ones. An answer that has only `applied` and the
- * stamp becomes a 0 and the half of the stamp that is not the moment. One that has only a number
- * becomes that number.
+ * Encodes a result for the record, with compact forms for common results. An answer with only
+ * `applied` and the stamp becomes a 0 and the stamp's tag. An answer with only `applied` and a
+ * number becomes that number.
  */
 function keptResult(result: unknown, stamp: StampText): Buffer {
   const { applied, stamp: kept, number, ...more } = (result ?? {}) as Partial<SerialAnswer>
@@ -468,7 +467,7 @@ function keptResult(result: unknown, stamp: StampText): Buffer {
   return bytes.length > RESULT_BYTES_MAX ? NOTHING : bytes
 }
 
-/** Undefined if the result was too large to be kept. */
+/** Decodes a recorded result. Undefined if the result was too large to be recorded. */
 function resultOf({ at, result }: DoneOperation): unknown {
   if (result.length === 0) return undefined
   if (result[0] === 0) {
@@ -478,7 +477,7 @@ function resultOf({ at, result }: DoneOperation): unknown {
   return typeof kept === 'string' ? ({ applied: true, number: kept } satisfies SerialAnswer) : kept
 }
 
-/** The operations on a key up to one of its cells: more than the cell's own record can list. */
+/** A key's operations up to one cell, in memory: more than the cell's record can list. */
 export interface History {
   /** The stamp of the cell. */
   readonly stamp: StampText
@@ -492,8 +491,8 @@ const OPERATIONS_MAX = 16_384
 
 /**
  * Remembers operations on frequently changed keys, whose own records soon drop them. A key's
- * history comes from this node's last round on the key. With it, a client that repeats an operation
- * learns whether it was done, even if hundreds came together.
+ * history comes from this node's last round on the key. With it, a client that retries an operation
+ * learns whether it was done, even if hundreds of operations came together.
  */
 export function newHistories(): BoundedMap<History> {
   return new BoundedMap({ weightMax: OPERATIONS_MAX, weigh: ({ done }) => done.length })

@@ -15,8 +15,8 @@ import type { Effect, KeyState } from './advance'
 export type KeyCommand = Exclude<SerialCommand, { readonly do: 'outcome' | 'line' | 'collection' }>
 
 /**
- * Applies a command to the state of its key. The result of a change is short, because it is kept
- * with the key.
+ * Applies an atomic command to the state of its key. The result of a change is short, because it is
+ * stored in the key's cell, for retries.
  * @throws CassioError CASSIO_INVALID.
  */
 export function perform(command: KeyCommand, keyState: KeyState, stamp: StampText): Effect {
@@ -52,7 +52,10 @@ export function perform(command: KeyCommand, keyState: KeyState, stamp: StampTex
   }
 }
 
-/** The answer has only the fixed part of a header. The client's node then reads the elements. */
+/**
+ * Returns an answer with the key's value. For a large collection it has only the fixed part of the
+ * header, and the client's node then reads the elements.
+ */
 export function found({ value, changed }: KeyState, applied: boolean): SerialAnswer {
   if (value?.kind !== HEADER_KIND)
     return { applied, stamp: changed, ...(value && { found: value }) }

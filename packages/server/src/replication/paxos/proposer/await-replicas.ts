@@ -17,12 +17,12 @@ export interface AwaitReplicasParts {
 }
 
 /**
- * Waits until a quorum of the replicas has a cell that is new enough. It only reads. A round sends
- * its cell to all replicas but waits only for a majority, which is too few for a write at ALL.
+ * Polls until a quorum of the replicas has a cell that is new enough. A Paxos round sends its cell
+ * to all replicas but waits only for a majority, which is too few for a write at ALL.
  *
  * Rejected: a round with a larger quorum. One slow replica would delay all operations on the key.
  *
- * @returns false if too few replicas have it at the deadline, or when the node stops.
+ * @returns false if too few replicas have the cell at the deadline, or when the node stops.
  */
 export async function awaitReplicas(
   key: Buffer,

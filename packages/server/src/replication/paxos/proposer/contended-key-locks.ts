@@ -10,30 +10,32 @@ import {
 } from './contended-lock-queue'
 
 /**
- * Orders the nodes that contend for keys in a home of several datacenters. There, any later prepare
- * undoes a round for a whole long round trip, and a transaction needs several rounds in a row. Its
- * unlocks are refused too, so its locks stay, and the rounds of their waiters refuse further ones.
+ * Lets nodes take turns on contended keys whose Paxos replicas span several datacenters. There a
+ * round takes long, and any later prepare during that time makes it fail. A transaction needs
+ * several rounds in a row. The rounds that unlock its keys fail too, so its locks stay, and the
+ * operations that wait for these locks make further rounds fail.
  *
  * The holder of a `ContendedKeyLock` has the *turn* on its keys. "Lock" alone means the lock of a
  * transaction, which is stored in a cell.
  *
  * 1. A key is contended for `CONTENDED_MS` after a conflict, or after a wait for its turn.
  * 2. A node asks for a turn before a transaction's attempt on such keys, and before any other round
- *    on one. The first live node of the home gives turns in the order of the requests.
+ *    on one. The first live node of the key's home datacenters gives turns, in order of arrival.
  * 3. The node ends its turn after the attempt or the round. Rounds that unlock never wait for a
  *    turn, because the node that has the turn may be waiting for them.
- * 4. An attempt that finds further contended keys begins again, with one turn for all its keys.
+ * 4. An attempt that finds further contended keys starts again, with one turn for all its keys.
  *
- * An attempt that began before the first conflict has no turn. Its locks fail instead of waiting
- * for one, and it begins again as in 4. Otherwise it would hold one lock while it waits behind a
- * node that needs that lock. To let such attempts lock without turns made first collisions take
- * about twice as long.
+ * An attempt that began before the first conflict has no turn. It fails to lock instead of waiting
+ * for a turn, and starts again as in step 4. Otherwise it would hold one lock while it waits behind
+ * a node that needs that lock.
  *
  * This cannot affect safety: a turn only delays rounds, and no replica knows of it. If two nodes
  * give turns, or none can be reached, rounds collide and back off as they do without turns.
  *
- * Rejected: a longer backoff, which also delays the unlocks. To forward everything to the leader:
- * many transactions are functions of their node, and cannot travel.
+ * Rejected:
+ * - Letting attempts without a turn go on locking. First collisions took about twice as long.
+ * - A longer backoff. It also delays the unlocks.
+ * - Forwarding everything to one node. Many transactions are closures, which cannot be sent.
  */
 
 const CONTENDED_MS = 10_000
@@ -41,12 +43,12 @@ const CONTENDED_MS = 10_000
 const CONTENDED_MAX = 4_096
 /** A turn covers at most this many keys, which bounds the message and the queue's memory. */
 const KEYS_MAX = 64
-/** A turn lasts at most as long as other nodes wait for a transaction's lock. */
+/** A turn lasts at most this many round trips: as long as nodes wait for a transaction's lock. */
 const HOLD_TRIPS = 16
 const HOLD_MS_MIN = 1_000
 /** The limit for a wait and for a turn. */
 const TIME_MS_MAX = 60_000
-/** The time for a call's way there and back. */
+/** The time allowed for a call's round trip. */
 const ANSWER_MS = 1_000
 
 const isId = (id: unknown) => typeof id === 'string' && id.length <= 64
@@ -81,13 +83,12 @@ export interface ContendedKeyLocksParts {
 
 /** A request of this node for a turn. */
 export interface ContendedKeyLock {
-  /** Resolves to whether the caller may go on. False: other nodes had the keys all the time. */
+  /** Resolves to true when the caller may go on; to false if its turn did not come in time. */
   readonly begun: Promise<boolean>
   /** Ends the turn, or withdraws the request. It must be called once in either case. */
   end(): void
 }
 
-/** See the top of this file. */
 export class ContendedKeyLocks {
   private readonly queue: ContendedLockQueue
   /** Until when each key is contended, by its hash. The oldest is first. */
@@ -118,7 +119,8 @@ export class ContendedKeyLocks {
   isContended(key: Buffer): boolean {
     if (this.untilMs.size === 0) return false
     const { time, isWide } = this.parts
-    // The home may have shrunk, and waits for turns would keep its keys contended.
+    // Check `isWide` again: the home may have shrunk to one datacenter, where turns are not needed,
+    // but waits for turns would keep the key contended.
     return (this.untilMs.get(hashOf(key)) ?? 0) > time.nowMs && isWide(key)
   }
 
@@ -139,7 +141,8 @@ export class ContendedKeyLocks {
       const leftMs = Math.min(TIME_MS_MAX, Math.max(1, untilMs - time.nowMs))
       return giver().take({ id, hashes, waitMs: leftMs, holdMs })
     }
-    // Without this, all nodes that waited for a lost giver would begin together, and collide.
+    // If the node that gives turns is lost, ask its successor. Otherwise all nodes that waited
+    // would begin together, and collide.
     const takeFromNext = (error: Error) => {
       const next = giverFor(contended)
       if (isEnded || next === link || time.refresh() >= untilMs) throw error

@@ -1,6 +1,6 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
-/** A request for a turn. */
+/** A request for a turn: the exclusive right to run Paxos rounds on some contended keys. */
 export interface ContendedLockCall {
   /** Unique among all nodes. */
   readonly id: string
@@ -12,7 +12,7 @@ export interface ContendedLockCall {
   readonly holdMs: number
 }
 
-/** 'free': the turn has begun without a wait. 'waited': after one. 'busy': it has not come. */
+/** 'free': the turn began without a wait. 'waited': after a wait. 'busy': it did not come. */
 export type ContendedLockAnswer = 'free' | 'waited' | 'busy'
 
 export interface ContendedLockPeer {
@@ -34,8 +34,8 @@ interface Entry {
 const ENTRIES_MAX = 4_096
 
 /**
- * Gives out the turns of `contended-key-locks.ts`. A request is granted once no earlier one shares a key with it.
- * It gets all its keys together, so requests never wait for each other in a circle.
+ * Gives out the turns of `contended-key-locks.ts`. A request is granted once no earlier request
+ * shares a key with it. It gets all its keys together, so requests cannot deadlock.
  */
 export class ContendedLockQueue implements ContendedLockPeer {
   private readonly entries = new Map<string, Entry>()

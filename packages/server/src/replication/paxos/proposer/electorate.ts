@@ -14,29 +14,28 @@ import type { Acceptor } from '../steps/step'
 import type { StepSender } from '../steps/step-sender'
 import type { Hedges, Spares } from './hedges'
 
-/** The replicas that decide on a key. */
+/** The replicas that decide on a key: its Paxos acceptors. */
 export interface Electorate {
   readonly epoch: number
   /** The version of the partition's row in the cluster map. It changes with the replicas. */
   readonly version: number
   readonly partition: number
   readonly replicas: readonly Acceptor[]
-  /**
-   * Met by a majority. While replicas change, it needs majorities of the current and the next ones.
-   */
+  /** Met by a majority. During a move, by majorities of the present and the next replicas. */
   readonly quorum: ReplicaQuorum
-  /** Set if some replicas are asked only when they are needed. */
+  /** Set if some replicas are asked only when they are needed: see `hedges.ts`. */
   readonly spares?: Spares | undefined
-  /** The usual time to the quorum's answers if some come from another datacenter. */
+  /** The usual time until a quorum has answered, if some replicas are in another datacenter. */
   readonly tripMs?: number | undefined
   /**
-   * Called when a replica has not answered whether it took a cell. It may get the cell later, as if
-   * the message had been late.
+   * Called when a replica has not answered an accept. The cell becomes a hint for that replica,
+   * which is no different from an accept that the network has delayed.
    */
   readonly onMissed?: (replica: number, cell: Buffer) => void
   /**
-   * Set if the partition has a scheme. It gets each decided cell, for the replicas outside the
-   * home. A replica may leave the home, so `onMissed` then gets only decided cells, too.
+   * Set if the partition has replicas by datacenter. Gets each decided cell, for the replicas
+   * outside the home (the datacenters that run Paxos). A replica may leave the home before its
+   * hints arrive, so if this is set, `onMissed` also gets only decided cells.
    */
   readonly onDecided?: ((cell: Buffer, parent: StampText) => void) | undefined
 }
@@ -68,7 +67,7 @@ export interface ElectorateParts {
 /**
  * Returns the replicas that currently decide on operations in a partition.
  * @param home Set once the cluster has datacenters.
- * @param level For callers that only look, and wait for more replicas than rounds do.
+ * @param level For callers that only read, and wait for more replicas than a round does.
  * @throws CassioError CASSIO_UNAVAILABLE if too few are live.
  */
 export function electorateOf(
@@ -94,15 +93,16 @@ export function electorateOf(
     throw new CassioError('CASSIO_UNAVAILABLE', message, details)
   }
   invariant(2 * present.required > counting, 'any two quorums share a replica')
-  // A replica that still copies the partition needs no hints: its copy is compared before it
-  // counts.
+  // A replica that is still copying the partition needs no hints: it is compared with the others
+  // before it counts.
   const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
   const inHome = (row.scheme ?? row.move?.scheme) && home!.electorsOf(view, partition, level)
   const seats = inHome?.seats ?? row.targets
   const isCalm =
     row.move === undefined &&
     (inHome ? view.liveAmong(seats) : liveReplicas) === ~(-1 << seats.length)
-  // With spares, a replica may get a lock without a prepare.
+  // A spare replica may get a transaction's lock without a prepare. Earlier releases may forget the
+  // promise that comes with the lock when they restart, so with those there are no spares.
   const isCurrent = (seat: number) =>
     seat === view.ownIndex || keepsPromiseOfLock(view.peers[seat]!)
   const hasSpares = isCalm && level === ConsistencyLevel.QUORUM

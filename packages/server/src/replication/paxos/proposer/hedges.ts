@@ -3,12 +3,13 @@ import { invariant } from '@cassiopeia/protocol'
 import { Deadlines } from '../../../base/common/deadlines'
 
 /**
- * A prepare or a look asks only a majority first, as a plain read does. The other replicas are
- * **spare**. They are asked if one of the first refuses, fails or disagrees, or has not answered
- * after `holdMs`. A replica that was so slow is the spare one from then on.
+ * A Paxos prepare or a look (a read without a promise) asks only a majority first, as a plain read
+ * does. The other replicas are **spare**. They are asked if a replica of that majority refuses,
+ * fails or disagrees, or has not answered after `holdMs`. A replica that was this slow becomes the
+ * spare from then on.
  *
- * This cannot affect safety: a question that is sent late, or never, looks like one that the network
- * has delayed or lost. Cells always go to all replicas.
+ * This cannot affect safety: a request that is sent late, or never, looks like one that the network
+ * has delayed or lost. Accepts always go to all replicas.
  */
 
 /** If this node's own replica was slow, all replicas are asked for this long. */
@@ -24,7 +25,7 @@ export interface Spares {
   readonly hedges: Hedges
 }
 
-/** Chooses the spare replicas of this node's rounds, and keeps the time at which they are asked. */
+/** Chooses the spare replicas of this node's rounds, and has the timer for asking them. */
 export class Hedges {
   readonly deadlines: Deadlines
   /** By seat: when a round last had to do without the replica. */
@@ -60,8 +61,8 @@ export class Hedges {
   }
 
   /**
-   * Called when a quorum has answered after `holdMs`.
-   * @param answered The replicas that have, as bits.
+   * Called when a quorum has answered after `holdMs`. Notes which replicas were slow.
+   * @param answered The replicas that have answered, as bits.
    */
   onLate({ replicas, seats }: Spares, answered: number): void {
     if ((answered & replicas) === 0) return
@@ -91,7 +92,7 @@ export class Hedges {
     for (let replica = 0; replica < seats.length; replica += 1) {
       const seat = seats[replica]!
       if (seat === ownSeat || (chosen & (1 << replica)) !== 0) continue
-      // Among far replicas, a slow one shows in its round trips.
+      // Across datacenters, choose by round-trip time, which also shows a slow replica.
       const ms = tripMsOf?.(seat) ?? this.slowMs[seat] ?? Number.NEGATIVE_INFINITY
       const distance = (seat - ownSeat) >>> 0
       if (ms < foundMs || (ms === foundMs && distance < foundDistance)) continue

@@ -20,7 +20,7 @@ export interface ImmediateChangesParts {
   readonly sole: SoleReplica
   readonly headers: Headers
   readonly stamper: Pick<Stamper, 'stamp' | 'refusal' | 'servingRefusal'>
-  /** Whether rounds of this node are changing a key, or remember more than its record. */
+  /** Whether this node's rounds are changing the key, or have left state for its next round. */
   readonly hasRounds: (key: Buffer) => boolean
   /** Runs an operation in the key's queue. */
   readonly enqueue: (key: Buffer, operation: Task['run'], deadlineMs: number) => Promise<unknown>
@@ -31,16 +31,16 @@ export interface ImmediateChangesParts {
 
 /** How often deadlines are checked, and thus how late a timeout may be noticed. */
 const POLL_INTERVAL_MS = 20
-/** Nothing asks later whether such an operation was done, so it needs no name. */
+/** These operations are never retried by name, so they need no unique token. */
 const UNNAMED = Object.freeze([NO_STAMP])
-/** Only operations that a key's record lists add their results. */
+/** Stays empty: only operations that the key's record lists add their results. */
 const NO_RESULTS: Task['results'] = new Map()
 
 /**
- * Runs an operation within the call that brings it, if this node is the key's only replica and
- * nothing else is in progress for the key. The result is that of a round with this one operation
- * (`sole-round.ts`), without its queue, timer and name. Whatever would have to wait is left to the
- * queue, before anything has changed.
+ * A fast path for atomic operations: runs one synchronously, if this node is the key's only replica
+ * and nothing else is in progress for the key. The result is that of a round with this one
+ * operation (`sole-round.ts`), but it needs no queue, no timer and no name. An operation that would
+ * have to wait is left to the key's queue, before anything has changed.
  */
 export class ImmediateChanges {
   /** The number of operations that wait for the store. */
@@ -106,7 +106,10 @@ export class ImmediateChanges {
     }
   }
 
-  /** The header's own key is used, because the caller's may be memory that is used again. */
+  /**
+   * Reports a large collection's header as decided. It takes the key from the cell, because the
+   * caller's buffer may have been reused.
+   */
   onDecided(header: Buffer | undefined, isChanged: boolean): void {
     if (header !== undefined) this.parts.headers.onDecided(cellKey(header, 0), header, isChanged)
   }
@@ -154,7 +157,7 @@ class PendingChange implements WriteSink {
     })
   }
 
-  /** This is called even if a newer cell has come since. */
+  /** The change counts as done even if the store has received a newer cell since. */
   onWritten(): void {
     this.cellsLeft -= 1
     if (this.cellsLeft > 0) return

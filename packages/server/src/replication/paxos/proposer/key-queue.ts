@@ -9,20 +9,19 @@ import type { Span } from '../../../base/telemetry/tracing'
 import type { ElementSession } from '../../headers/element-session'
 import type { Task } from '../operations/advance'
 
-/** An operation that waits for its round or for its result. */
+/** An atomic operation that waits for its Paxos round or for its result. */
 export interface Job {
   readonly task: Task
   readonly deadlineMs: number
-  /** Set if the operation is traced. */
   readonly span?: Span | undefined
-  /** An earlier round may have carried it out. */
+  /** An earlier round may have carried out the operation. */
   mayBeDone: boolean
   /**
-   * Set if the last round that may have carried it out was refused. Returns true once it is certain
-   * that neither this round nor an earlier one did.
+   * Set if the last round that may have carried out the operation was refused. Returns true once it
+   * is certain that neither that round nor an earlier one did.
    */
   isUndone?: (() => boolean) | undefined
-  /** Replaces the task's names: see `KeyQueue.takeBefore`. */
+  /** Replaces the task's `tokens` with earlier ones: see `KeyQueue.takeBefore`. */
   backdated?: readonly StampText[] | undefined
   isOver: boolean
   resolve(result: unknown): void
@@ -38,13 +37,13 @@ function endsTransaction({ task }: Job): boolean {
   return task.seesLocks === true && task.comesBack !== true
 }
 
-/** The waiting operations on one key. A round takes many of them together. */
+/** The atomic operations that wait on one key. One Paxos round takes many of them together. */
 export class KeyQueue {
-  /** Called when an operation arrives that need not wait for locks. */
+  /** Called when an operation arrives that need not wait for a transaction's lock. */
   onUrgent = () => {}
-  /** Ends the wait for a turn. */
+  /** Ends the wait for this node's turn on a contended key (`ContendedKeyLocks`). */
   skipContendedLock = () => {}
-  /** The elements of the last round, if it was refused. See `ElementSession`. */
+  /** The last round's access to large collections, if that round was refused. */
   refusedElements: ElementSession | undefined
   /** See `Electorate.tripMs`, for the last round. */
   tripMs = 0
@@ -61,7 +60,7 @@ export class KeyQueue {
     return this.jobs.some(({ task, isOver }) => task.seesLocks === true && !isOver)
   }
 
-  /** Whether any of the operations ends a transaction: it sees locks, and takes none. */
+  /** Whether any operation ends a transaction: it ignores locks, and takes no lock itself. */
   get endsTransaction(): boolean {
     return this.jobs.some((job) => endsTransaction(job) && !job.isOver)
   }
@@ -89,16 +88,17 @@ export class KeyQueue {
   }
 
   /**
-   * Takes only operations that were named up to the ballot's moment. The others need a later
-   * ballot, because an operation must not take effect before the time in its name. A repeat uses
-   * that time to find out whether the key's record may have dropped the operation.
+   * Takes the operations that a round with this ballot may run. An operation's name (its token)
+   * contains a time, and the operation must not take effect before that time: a retry uses it to
+   * find out whether the key's record may have dropped the operation. So operations whose name is
+   * later than the ballot's `moment` wait for a later ballot.
    *
-   * A ballot that was promised ahead of time is older than the operations that arrive afterwards.
-   * An operation that this node has named gets an earlier name then. That is safe as long as it
-   * cannot have taken effect under its other name. An earlier name only makes a repeat give up
-   * sooner.
+   * A ballot that was promised in advance is older than the operations that arrive afterwards. If
+   * this node has chosen such an operation's name, it backdates the name. That is safe as long as
+   * the operation cannot have taken effect under its other name. An earlier name only makes a retry
+   * give up sooner.
    *
-   * @param earlier The moment for such names, before the ballot's. Undefined: no name is changed.
+   * @param earlier The time for backdated names, before `moment`. Undefined: no name is changed.
    */
   takeBefore(moment: Moment, count: number, earlier?: Moment): readonly Job[] {
     invariant(earlier === undefined || earlier < moment, 'names are set back before the ballot')
@@ -122,8 +122,8 @@ export class KeyQueue {
   }
 
   /**
-   * Ends the operations that try to lock the key without waiting, unless they may have done so.
-   * Their result is undefined. @returns whether there were any.
+   * Ends the operations that try to lock the key without waiting, unless they may have locked it
+   * already. Their result is undefined. @returns whether there were any.
    */
   declineLocks(): boolean {
     const isTry = ({ task }: Job) => task.seesLocks === true && task.comesBack === true

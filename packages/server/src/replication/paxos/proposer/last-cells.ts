@@ -2,8 +2,8 @@ import { BoundedMap, CELL_STAMP_AT, invariant } from '@cassiopeia/protocol'
 import { isLater } from '../../replica/promises'
 
 /**
- * The last cell that this node has written under a key, and its next ballot, which a majority of
- * the replicas has already promised.
+ * The last cell that this node has written under a key by Paxos, and its next ballot, which a
+ * majority has already promised. With these, the key's next round needs no prepare.
  */
 export interface LastCell {
   readonly cell: Buffer
@@ -16,8 +16,8 @@ export interface LastCell {
 }
 
 /**
- * Large enough for the largest data types. Without a promised ballot, each write of them needs an
- * additional request to all replicas.
+ * Large enough for the largest collection that is stored as one value. Without an entry, each write
+ * of such a value needs a prepare.
  */
 const CELL_BYTES_MAX = 5 * 1024 * 1024
 /** An entry takes several hundred bytes besides its cell, so their number is limited too. */
@@ -36,8 +36,8 @@ export class LastCells {
   }
 
   /**
-   * Removes the entry, because each ballot is used once.
-   * @param version The row's current version. @returns undefined if the entry has another one.
+   * Removes and returns a key's entry: each ballot is used only once.
+   * @param version The row's current version. @returns undefined if the entry has another version.
    */
   take(name: string, version: number): LastCell | undefined {
     const last = this.cells.take(name)

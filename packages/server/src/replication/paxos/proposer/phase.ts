@@ -11,11 +11,12 @@ import { type Acceptor, Step, type StepAnswer, StepKind, type StepSink } from '.
 import type { Electorate } from './electorate'
 
 /**
- * A phase sends one step to the replicas of a key, and counts their answers. `Vote` serves the two
- * phases of a round, and `Look` a read without a round. A token is the index of a replica.
+ * A phase sends one request (a `Step`) to the replicas of a key, and counts their answers. `Vote`
+ * serves the two phases of a Paxos round, prepare and accept. `Look` is a majority read without a
+ * round. The token of each request is the index of its replica.
  */
 
-/** Resolves when slow replicas have had enough time after the others. */
+/** Resolves once slow replicas have had enough extra time to answer. */
 export type StragglerWait = (tripMs?: number) => Promise<void>
 
 /** Accepts or rejects a replica's cell. It must not throw. */
@@ -67,7 +68,7 @@ abstract class Phase<Result> implements StepSink, Due {
   /** Ends the phase if its result is certain. */
   protected abstract judge(): void
 
-  /** Asks the spare replicas. */
+  /** Asks the spare replicas, which were left out at first: see `hedges.ts`. */
   protected hurry(): void {
     if (!this.isOver) this.ask(~0)
   }
@@ -82,14 +83,14 @@ abstract class Phase<Result> implements StepSink, Due {
     this.resolve!(result)
   }
 
-  /** Returns an answer's cell in a form that may be kept. Replicas usually have the same one. */
+  /** Returns a copy of an answer's cell. Consecutive equal cells share one copy. */
   protected cellOf({ cell }: StepAnswer): Buffer | undefined {
     if (cell === undefined) return undefined
     if (this.lastCell?.equals(cell) !== true) this.lastCell = copyOf(cell, 0, cell.length)
     return this.lastCell
   }
 
-  /** An answer may come before `send` returns, and ask further replicas. */
+  /** Reentrant: an answer may come before `send` returns, and may ask further replicas. */
   private ask(bits: number): void {
     const { replicas } = this.electorate
     for (let replica = 0; replica < replicas.length; replica += 1) {
@@ -105,11 +106,11 @@ abstract class Phase<Result> implements StepSink, Due {
  * refusal it waits only briefly for slow replicas.
  */
 export class Vote extends Phase<boolean> {
-  /** The cells of the replicas that have agreed to a prepare, as far as they have one. */
+  /** The cells of the replicas that have agreed to a prepare. A replica may have none. */
   readonly cells: Buffer[] = []
   /** The highest `StepAnswer.fenceMs` of these replicas. */
   fenceMs = 0
-  /** Stamps that replicas have named when they refused. Late answers are still added. */
+  /** The newer stamps that replicas have reported in refusals. Late answers are still added. */
   readonly above: Buffer[] = []
   readonly causes: NodeCause[] = []
   readonly tally: Tally
@@ -165,7 +166,10 @@ export class Vote extends Phase<boolean> {
     this.hurry()
   }
 
-  /** A replica may leave the home, so with a scheme it must get only decided cells. */
+  /**
+   * Reports failed replicas, for hints. With datacenters, this waits until the cell is decided,
+   * because the replica may no longer take part in Paxos when its hint arrives.
+   */
   private reportMissed(): void {
     const { missed, electorate } = this
     const { cell } = this.step
@@ -182,15 +186,15 @@ export interface AgreedCell {
   readonly cell: Buffer | undefined
 }
 
-/** The replicas that have answered a look with the same cell, or with one that is enough. */
+/** The replicas whose answers to a look are the same cell, or all pass `isEnough`. */
 interface Alike extends AgreedCell {
   readonly isEnough: boolean
   readonly tally: Tally
 }
 
 /**
- * Reads a key without a round. If as many replicas as required have exactly the same cell, that one
- * is decided, and no newer one is. The result is undefined if they do not agree.
+ * Reads a key without a Paxos round. If a majority of the replicas has exactly the same cell, that
+ * cell is decided, and no newer cell is. The result is undefined if no majority agrees.
  */
 export class Look extends Phase<AgreedCell | undefined> {
   private readonly found: Alike[] = []
@@ -253,15 +257,15 @@ export class Look extends Phase<AgreedCell | undefined> {
   }
 }
 
-/** Among the cells of one key, only equal ones tie. */
+/** For cells of one key, `reconcile` returns 0 only if they are equal. */
 function isSame(a: Buffer | undefined, b: Buffer | undefined): boolean {
   return a === b || (a !== undefined && b !== undefined && reconcile(a, 0, b, 0) === 0)
 }
 
 /**
- * Asks all replicas a question of the caller's own, until it is clear whether a quorum agrees.
+ * Runs `question` on all replicas, until it is clear whether a quorum agrees.
  * @param question Rejects if the replica does not agree.
- * @returns also why the others do not.
+ * @returns whether a quorum agrees, and why other replicas do not.
  */
 export function askQuorum(
   { replicas, quorum }: Pick<Electorate, 'replicas' | 'quorum'>,

@@ -8,7 +8,10 @@ import { type History, REMEMBERED_MAX, type Task, type TaskOutcome } from '../op
 import { type Job, type KeyQueue, mayBeDone } from './key-queue'
 import type { RoundWork } from './round'
 
-/** A round takes no further operation once those before have read or listed this many bytes. */
+/**
+ * A round takes no further operation once the earlier ones have read or changed this many bytes of
+ * large collections.
+ */
 const ELEMENT_BYTES_MAX = 1024 * 1024
 
 /** An operation that is rejected at its deadline. */
@@ -55,7 +58,7 @@ export class TimedJob implements Job, Due {
   }
 }
 
-/** The operations of one round. */
+/** Connects one Paxos round to its key's queue: takes the operations, and settles them. */
 export class Work implements RoundWork {
   private taken: readonly Job[] = []
   /** Operations that this round was the first to run. */
@@ -80,7 +83,6 @@ export class Work implements RoundWork {
     return this.taken.length === 0
   }
 
-  /** The operations that the round has taken. */
   get jobs(): readonly Job[] {
     return this.taken
   }
@@ -103,11 +105,11 @@ export class Work implements RoundWork {
       job.isUndone = undefined
       const { task, mayBeDone: isRepeat } = job
       const run: Task['run'] = (keyState, stamp, elements) => {
-        // Its time has run out while elements were read, and its caller has had an answer.
+        // The deadline passed while elements were being read, and the caller has had an answer.
         if (job.isOver) throw late(job)
         const effect = task.run(keyState, stamp, elements)
-        // The replicas are asked to take the result next, so the operation may take effect from now
-        // on. One that changes nothing can be run again without harm.
+        // The result is sent to the replicas next, so the operation may take effect from now on. An
+        // operation that changes nothing can be run again without harm.
         const { next, isKept = false, lock } = effect
         if (!job.mayBeDone && (next !== undefined || isKept || lock !== undefined)) {
           job.mayBeDone = true
@@ -153,7 +155,7 @@ export class Work implements RoundWork {
     const nowMs = this.time.refresh()
     this.endMs = this.turnClock.endOfSlice(nowMs, this.tuning.roundWorkMs)
     this.elements?.rewind()
-    // No replica has been asked to take their results.
+    // These operations cannot have taken effect: no replica has been sent their results.
     for (const job of this.begun) job.mayBeDone = false
     this.begun.clear()
     for (const job of this.taken) if (job.deadlineMs <= nowMs) job.reject(late(job))
@@ -170,7 +172,7 @@ export class Work implements RoundWork {
     return outcomes.some(({ state }) => state === 'locked')
   }
 
-  /** @param isUndone From the result of the refused round. */
+  /** Returns the operations to the queue. @param isUndone From the refused round's result. */
   putBack(isUndone: (() => boolean) | undefined): void {
     for (const job of this.begun) job.isUndone = isUndone
     this.queue.putBack(this.taken)
@@ -183,7 +185,8 @@ function settle(job: Job, outcome: Exclude<TaskOutcome, { state: 'locked' }>): v
   else {
     invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
     const message = 'the operation may have been done earlier, which is no longer known'
-    // A call that the client has not named gets a new name if it is repeated, and may succeed.
+    // Final only if the client has named the call. Other calls get a new name when they are
+    // retried, and may succeed.
     const details = { applied: 'unknown', isFinal: job.task.isNamed } as const
     job.reject(new CassioError('CASSIO_TIMEOUT', message, details))
   }

@@ -35,25 +35,27 @@ import { type StragglerWait, Vote } from './phase'
 
 /**
  * A round of CASPaxos, which carries out operations on one key. The key's cell is the register, so
- * there is neither a leader nor a log.
+ * there is neither a leader nor a log. The round's ballot is a new stamp of this node.
  *
- * 1. Prepare. Each replica promises, durably, to take nothing older than the round's ballot, and
- *    returns its cell. The round needs a majority. Any two majorities share a replica, so the
- *    newest of these cells includes every earlier decision.
+ * 1. Prepare. Each replica promises, durably, to accept nothing older than the ballot, and returns
+ *    its cell. The round needs a majority. Any two majorities share a replica, so the newest of
+ *    these cells includes every earlier decision.
  * 2. Advance. The operations are applied to the newest cell (`advance`). The ballot becomes the
  *    stamp of the result.
- * 3. Accept. The replicas take the new cell, unless they have promised a newer ballot meanwhile.
- *    Once a majority has it, it is decided, and every later round begins with it or a newer one.
+ * 3. Accept. The replicas store the new cell, unless they have promised a newer ballot meanwhile.
+ *    Once a majority has the cell, it is decided, and every later round begins with it or a newer
+ *    one.
  *
- * If another node's round comes between, the replicas refuse, and the caller begins anew with a
- * later ballot. A refused round may still have left its cell on a minority of the replicas. If a
- * later round finds the cell there, it continues from it, so the operations may still take effect.
+ * If another node's round comes between, the replicas refuse, and the caller starts again with a
+ * later ballot. A refused round may still have left its cell on a minority of the replicas. A later
+ * round that finds this cell continues from it, so the operations may still take effect.
  *
  * A node that will write the key again has its next ballot promised in step 3, and then skips step
  * 1 (`runNextRound`).
  *
- * Rejected: ballots of the same moment that differ only by the node's tag. Fencing tokens and
- * remembered results are told apart by the moment alone, so two operations could have shared them.
+ * A stamp has two halves: the moment (time and counter) and the node's tag. Each ballot of a key
+ * needs a later moment than the previous one. Rejected: ballots that differ only by the tag.
+ * Fencing tokens and recorded results contain only the moment, so two operations could share them.
  */
 
 export type RoundResult =
@@ -62,7 +64,7 @@ export type RoundResult =
       /** Set if this node will write the key again soon. */
       readonly last: LastCell | undefined
       readonly outcomes: readonly TaskOutcome[]
-      /** See `Advance`. */
+      /** See `Advance.history`. */
       readonly history: History | undefined
       /** The lock that the round has found on the key. */
       readonly lock: HeldLock | undefined
@@ -75,16 +77,15 @@ export type RoundResult =
       readonly above: readonly Buffer[]
       readonly causes: readonly NodeCause[]
       /**
-       * Returns whether it is certain that no replica has taken the round's cell. This may become
-       * certain only once slow replicas have answered. Undefined if no replica was asked to take a
-       * cell.
+       * Returns whether it is certain that no replica has accepted the round's cell. This may
+       * become certain only once slow replicas have answered. Undefined if no accept was sent.
        */
       readonly isUndone?: () => boolean
     }
 
 export interface RoundPorts {
   wallMs(): number
-  /** Returns a new ballot. It is a promise if this node must first reserve more stamps. */
+  /** Returns a new ballot; asynchronously if this node must first reserve more stamps on disk. */
   ballot(): Buffer | Promise<Buffer>
   readonly stragglerWait: StragglerWait
 }
@@ -98,18 +99,15 @@ export interface RoundWork {
    * effect even if the round is refused.
    */
   readonly tasks: () => readonly Task[]
-  /** See `advance`. */
+  /** See `AdvanceInput.shouldContinue`. */
   readonly shouldContinue?: () => boolean
   readonly history?: History | undefined
-  /**
-   * Whether replicas promise the next ballot with this one. Undefined: only if an operation has
-   * `comesBack`.
-   */
+  /** Whether the accept also promises the next ballot. Undefined: if a task has `comesBack`. */
   readonly comesBack?: boolean | undefined
-  /** The large collections of the operations. */
+  /** The operations' access to large collections. */
   readonly elements?: ElementSession | undefined
   /**
-   * Called if `elements` is not confirmed after the operations have run.
+   * Called if the operations have run on elements that `elements` has only guessed.
    * @returns whether their results count. Otherwise the same operations must run again.
    * @throws CassioError if the elements cannot be read.
    */
@@ -144,9 +142,7 @@ export async function runRound(
   return await decide(key, electorate, ballot, current, work, ports)
 }
 
-/**
- * Runs a round without step 1. The replicas promised its ballot when this node last wrote the key.
- */
+/** Runs a round without a prepare: the key's previous accept has promised its ballot. */
 export function runNextRound(
   key: Buffer,
   electorate: Electorate,
@@ -214,8 +210,8 @@ async function decide(
   const accepted = new Vote(electorate, step, ports.stragglerWait)
   if (!(await accepted.run())) {
     invariant(accepted.above.length <= replicas.length, 'each replica refuses once')
-    // A replica that names a newer stamp has not taken the cell, and will not. One that has failed
-    // may have taken it.
+    // A replica that reports a newer stamp has not accepted the cell, and never will. A replica
+    // that has failed may have accepted it.
     const isUndone = () => accepted.above.length === replicas.length
     return { state: 'refused', above: accepted.above, causes: accepted.causes, isUndone }
   }
@@ -241,8 +237,8 @@ export function newestOf(cells: readonly Buffer[]): Buffer | undefined {
 }
 
 /**
- * Returns the lock in the newest cell that a SERIAL operation has written. A replica that the lock
- * has not reached may have a newer plain write, but a majority never does.
+ * Returns the transaction's lock in the newest cell that an atomic operation has written. A replica
+ * that the lock has not reached may have a newer plain write, but a majority never does.
  */
 function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLock | undefined {
   if (newest === undefined) return undefined
@@ -251,7 +247,10 @@ function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLo
   return heldLock(serialStateOf(decided, 0).lock!, newest !== decided)
 }
 
-/** Returns the moment up to which operations on a key without a cell may have been forgotten. */
+/**
+ * Converts the time up to which a key's tombstone may have been purged to a moment. If the key has
+ * no cell, its operations up to that moment may have been forgotten.
+ */
 export function forgottenBy(fenceMs: number): Moment {
   if (fenceMs <= 0) return momentOf(NO_STAMP)
   const stamp = Buffer.allocUnsafe(STAMP_BYTES)

@@ -67,31 +67,37 @@ export interface SerialCoordinatorParts {
   readonly isPurged?: (key: Buffer) => boolean
   /** Called each time that an operation has to wait for a transaction. */
   readonly onLocked?: (key: Buffer, lock: KeyLock) => void
-  /** Called with the cell of each round that is decided, and of each look that has agreed. */
+  /** Called with each cell that a round decides, or on which a majority read agrees. */
   readonly onDecided?: (key: Buffer, cell: Buffer | undefined) => void
   readonly tracing?: Tracing | undefined
 }
 
-/** How a round has ended. A lock belongs to a transaction that must end first. */
+/** How a round has ended. A `HeldLock` means that a transaction must end first. */
 type RoundEnd = 'done' | 'refused' | HeldLock
 
 /**
- * A round that was refused, or found a lock, is repeated after a random time. Its upper limit
- * begins with the first value, and doubles each time up to the second, or up to `REST_TRIPS`
- * round trips if these cross datacenters: a round has two. After a refusal it goes on up to
- * `REFUSED_TRIPS`, which leaves time for the rounds of several other nodes.
+ * The backoff after a round that was refused or found a lock is a random time. Its upper limit
+ * begins at `REST_MS_MIN`, and doubles each time up to `REST_MS_MAX`. Across datacenters it goes up
+ * to `REST_TRIPS` round trips (a round takes two). After a refusal it goes up to `REFUSED_TRIPS`,
+ * which leaves time for the rounds of several other nodes.
  */
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
 const REST_TRIPS = 4
 const REFUSED_TRIPS = 16
-/** The stamp of a backdated operation is at most this much older than the operation. */
+/** Names are backdated (`KeyQueue.takeBefore`) only to a ballot that is at most this old. */
 const BACKDATED_MS_MAX = 1_000
 
 /**
- * Carries out SERIAL operations. Each key has one round at a time, which takes the operations that
- * wait for the key by then. Other nodes may have rounds on the same key. If two rounds conflict,
- * one is refused and repeated.
+ * The proposer of Paxos: carries out atomic (SERIAL) operations. Each key has a `KeyQueue`, and
+ * this node runs one round at a time for it:
+ *
+ * 1. The round (`round.ts`) takes the operations that wait for the key by then. A key's only
+ *    replica needs no messages for that (`sole-round.ts`).
+ * 2. Other nodes may run rounds on the same key. If two rounds conflict, one is refused, and is
+ *    retried after a random backoff. Across datacenters, nodes take turns instead
+ *    (`contended-key-locks.ts`).
+ * 3. If a transaction has locked the key, the operations wait until the lock is gone.
  */
 export class SerialCoordinator {
   private readonly roundPorts: RoundPorts = {
@@ -105,7 +111,7 @@ export class SerialCoordinator {
   private readonly histories = newHistories()
   private readonly busy: BusyKeys
   private readonly queues = new KeyMap<KeyQueue>()
-  /** The names of the keys on which a transaction of this node has the turn. */
+  /** The keys (as latin1) on which a transaction of this node holds a `ContendedKeyLock`. */
   private readonly sharedLocks = new KeySet()
   private readonly deadlines: Deadlines
   private closed = false
@@ -131,8 +137,7 @@ export class SerialCoordinator {
     if (this.closed) return Promise.reject(closed(task.isRepeat))
     const wrongClock = this.refusalFor(task)
     if (wrongClock !== undefined) return Promise.reject(wrongClock)
-    // The caller may have used up the time for other requests. A round would then only disturb
-    // others.
+    // If the deadline has passed already, a round would only disturb the rounds of other nodes.
     if (deadlineMs <= this.parts.time.refresh()) {
       return Promise.reject(late({ mayBeDone: task.isRepeat }))
     }
@@ -163,8 +168,9 @@ export class SerialCoordinator {
   }
 
   /**
-   * Lets rounds on these keys use a transaction's turn. Its reads would otherwise wait for it.
-   * @returns a function that ends this.
+   * Lets this node's rounds on these keys share the turn (`ContendedKeyLock`) of a transaction.
+   * Otherwise the transaction's own reads would wait for its turn to end.
+   * @returns a function that ends the sharing.
    */
   shareContendedLock(names: readonly string[]): () => void {
     for (const name of names) {
@@ -227,7 +233,7 @@ export class SerialCoordinator {
         // The wait for a turn replaces the backoff.
         if (end === 'refused' && lock === undefined && this.needsContendedLock(queue)) continue
         if (end === 'done') {
-          // If another node has competed for the key, it gets a turn, too.
+          // After a conflict, pause even on success, so that the other node gets its round through.
           if (restMs > REST_MS_MIN) await this.rest(queue, this.parts.random.unit() * restMs, false)
           restMs = Math.max(REST_MS_MIN, restMs / 2)
         } else {
@@ -259,7 +265,7 @@ export class SerialCoordinator {
     return this.parts.contendedLocks!()!.ask([queue.key], endMs - this.parts.time.refresh())
   }
 
-  /** @returns whether a round may begin. Otherwise the turn has been ended. */
+  /** @returns whether a round may begin. If not, `lock` has been ended. */
   private async awaitContendedLock(queue: KeyQueue, lock: ContendedKeyLock): Promise<boolean> {
     const hasBegun = await new Promise<boolean>((resolve) => {
       queue.skipContendedLock = () => resolve(true)
@@ -318,7 +324,7 @@ export class SerialCoordinator {
     const { key, name } = queue
     // The next ballot may have been promised before the clock went wrong.
     if (stamper.servingRefusal !== undefined) throw stamper.servingRefusal
-    // Its partition has no replicas, or those of the next keyspace, which would refuse each round.
+    // A purged key's partition has no replicas, or another keyspace's, which refuse every round.
     if (this.parts.isPurged?.(key))
       throw new CassioError('CASSIO_NO_KEYSPACE', 'the keyspace was purged')
     const trace = tracing && new (tracedRounds().RoundTrace)(tracing, queue.waiting)
@@ -367,8 +373,8 @@ export class SerialCoordinator {
       const { cell, isChanged = false } = result.decided ?? {}
       if (cell !== undefined) this.parts.headers?.onDecided(key, cell, isChanged)
       if (cell !== undefined) this.parts.onDecided?.(key, cell)
-      // All names are ahead of this node's stamps. A sole replica waits for nothing, and would
-      // repeat such rounds without a turn of the event loop, in which its stamps can catch up.
+      // The round took no operation, because all their names are later than this node's stamps. On
+      // a sole replica, rounds never wait, so pause here to let the stamps catch up.
       if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)
       return work.settle(result.outcomes) && result.lock !== undefined ? result.lock : 'done'
     }
@@ -377,22 +383,24 @@ export class SerialCoordinator {
     work.putBack(result.isUndone)
     queue.refusedElements = elements
     if (showsContention(ballot, result.above, this.parts.wallMs())) this.parts.onRefused?.(key)
-    // Another node has written the key since the ballot was promised, but may have finished by now.
+    // Another node has written the key since this ballot was promised, but may have finished by
+    // now. So retry immediately, with a prepare.
     if (last !== undefined) return this.round(queue, partition)
     this.giveUpIfHopeless(result)
     return 'refused'
   }
 
   /**
-   * Returns the moment to which names may be backdated, so that operations can use the ballot that
-   * was promised ahead of time. Undefined if another write has probably come since: after the
-   * refusal, a repeat with so early a name might not find out whether it was done.
+   * Returns the moment to which operations' names may be backdated, so that they can use the ballot
+   * that was promised in advance (`KeyQueue.takeBefore`). Undefined if another write has probably
+   * come since: the round would be refused, and a retry with so early a name might not find out
+   * whether it was done.
    */
   private earlierMoment(key: Buffer, hash: number, { next }: LastCell): Moment | undefined {
     const isRecent = this.parts.wallMs() - stampMs(next, 0) <= BACKDATED_MS_MAX
     if (!isRecent || this.parts.isPromised?.(key, hash, next) !== true) return undefined
-    // The latest moment before the ballot's. With that of the last cell, a repeat would give up as
-    // soon as the record has dropped one operation of the last round.
+    // Use the latest moment before the ballot's. With the last cell's moment, a retry would give up
+    // as soon as the key's record has dropped one operation of the last round.
     const earlier = copyOfStamp(next, 0)
     let at = STAMP_BYTES / 2 - 1
     for (; earlier[at] === 0; at -= 1) earlier[at] = 0xff
@@ -400,9 +408,7 @@ export class SerialCoordinator {
     return momentOf(stampText(earlier, 0))
   }
 
-  /**
-   * Throws if a repeated round would be refused again, because no other node's round was the cause.
-   */
+  /** Throws unless a retry can help, that is, after a newer stamp or a transient error. */
   private giveUpIfHopeless({ above, causes }: RoundResult & { state: 'refused' }): void {
     if (above.length > 0 || causes.some(({ code }) => isMomentary(code))) return
     const [cause] = causes

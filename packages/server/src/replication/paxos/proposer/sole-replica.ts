@@ -24,14 +24,14 @@ export interface SoleReplicaParts {
 }
 
 /**
- * If writes have interrupted this many loads of a key, it is left to rounds, which keep plain
- * writes out.
+ * `load` gives up after writes have interrupted it this many times. The key then gets a Paxos
+ * round, whose promise keeps plain writes out.
  */
 const LOADS_MAX = 4
 
 /**
- * Keys whose only replica is this node. Everything in its store is decided, so operations on them
- * need neither promises nor locks:
+ * Access to keys whose only replica is this node. Everything in its store is decided, so atomic
+ * operations on these keys need neither Paxos promises nor locks:
  *
  * 1. `find` returns the newest cell of a key, unless a write to that key is in progress, which may
  *    still fail.
@@ -40,17 +40,17 @@ const LOADS_MAX = 4
  * 3. The store takes all cells of a call as one group: they become visible together, and survive a
  *    crash together.
  *
- * Plain writes and rounds may use the same keys at the same time. A plain write with an older stamp
- * that arrives later finds a SERIAL cell above it, and is then done as a SERIAL operation. A round
- * with an older ballot is refused.
+ * Plain writes and Paxos rounds may use the same keys at the same time. A plain write with an older
+ * stamp that arrives later finds the atomic operation's cell above it, and is then finished as an
+ * atomic operation. A round with an older ballot is refused.
  */
 export class SoleReplica {
   constructor(private readonly parts: SoleReplicaParts) {}
 
-  /** @returns undefined if the cell cannot be read in this turn: see `load`. */
+  /** @returns undefined if the cell cannot be read synchronously: see `load`. */
   find(key: Buffer, partition: number, hash: number): OwnCell | undefined {
     const { store, local } = this.parts
-    // Cells of a partition that must still be emptied may have been deleted elsewhere.
+    // A closed partition may still hold old cells that have been deleted elsewhere.
     if (local.closed.has(partition) || store.isPending(hash)) return undefined
     let found: OwnCell | undefined
     const sink: ReadSink = {
@@ -81,7 +81,7 @@ export class SoleReplica {
     return false
   }
 
-  /** Operations up to this time may have been forgotten for a key without a cell. */
+  /** If a key has no cell, its operations up to this time may have been purged and forgotten. */
   forgottenMs(partition: number, hash: number): number {
     return this.parts.local.forgottenMs(partition, hash)
   }
@@ -96,7 +96,7 @@ export class SoleReplica {
     const written = new Promise<void>((resolve, reject) => {
       let left = cells.length
       sink = {
-        // This is called even if a newer cell has come since.
+        // The write counts as done even if the store has received a newer cell since.
         onWritten: () => {
           invariant(left > 0, 'the store confirms each cell once')
           left -= 1
@@ -142,7 +142,7 @@ function copyOf(cell: Buffer, at: number): Buffer {
   return copy
 }
 
-/** Whether a ballot may follow a cell. The moments of a key's stamps must rise. */
+/** Whether a ballot may follow a cell: its time and counter must be later than the cell's. */
 export function mayFollow(ballot: Buffer, { cell }: OwnCell): boolean {
   if (cell === undefined) return true
   const laterMs = stampMs(ballot, 0) - stampMs(cell, CELL_STAMP_AT)

@@ -6,7 +6,7 @@ import { forgottenBy, type RoundPorts, type RoundResult, type RoundWork, refused
 import { mayFollow, type OwnCell, type SoleReplica } from './sole-replica'
 
 export interface SoleRoundPorts extends Pick<RoundPorts, 'wallMs'> {
-  /** Called several times, because others may have become replicas meanwhile. */
+  /** Called again at each step, because the partition may have got other replicas meanwhile. */
   soleReplica(partition: number): SoleReplica | undefined
   readonly headers?: Pick<Headers, 'withCells'> | undefined
 }
@@ -14,10 +14,10 @@ export interface SoleRoundPorts extends Pick<RoundPorts, 'wallMs'> {
 const BUSY = { code: 'CASSIO_OVERLOADED', message: 'the store has too much to do' } as const
 
 /**
- * Runs a round if this node is the only replica. It reads, works and writes in one turn of the
- * event loop, and asks no other node.
- * @returns undefined if the key needs a round with promises.
- * @throws CassioError as `load`.
+ * Replaces a Paxos round if this node is the key's only replica. It reads the cell, runs the
+ * operations and writes the result in one turn of the event loop, and asks no other node.
+ * @returns undefined if the key needs a real round, with promises.
+ * @throws CassioError as `SoleReplica.load`.
  */
 export async function runSoleRound(
   key: Buffer,
@@ -45,8 +45,8 @@ export async function runSoleRound(
     const { done, cells } = advanceAlone(sole, partition, hash, found, input, ports.headers)
     const { outcomes, hasEffect } = done
     if (elements?.isConfirmed === false) {
-      // Elements must be read from files. The key may change meanwhile, so the operations run again
-      // even if they have guessed right.
+      // A large collection's elements must be read from disk. The key may change meanwhile, so the
+      // operations run again even if they have guessed the elements right.
       try {
         if (await work.confirm!()) work.rewind!()
       } catch (error) {
@@ -105,8 +105,8 @@ export function advanceAlone(
 }
 
 /**
- * This node knows from the write itself whether an operation was done. So a key's record lists only
- * operations that a client may repeat.
+ * Keeps an operation out of the key's record of recent operations, unless a client may retry it.
+ * This node learns from its own store whether the write was done, and needs no record for that.
  */
 function withoutMemory(task: Task): Task {
   const isAskedFor = task.isNamed || task.isRepeat || task.isPlain === true

@@ -42,7 +42,7 @@ export function tracedElectorate(span: Span, electorate: Electorate): Electorate
 
 function tracedAcceptor(span: Span, acceptor: Acceptor): Acceptor {
   const send: Acceptor['send'] = (step, sink, token) => {
-    // The span of a step to another node begins and ends on the wire.
+    // For a step to another node, the transport begins and ends the span.
     if (acceptor.isRemote) span.carry(step)
     const child = acceptor.isRemote ? undefined : span.child(STEP_METHODS[step.kind])
     acceptor.send(step, child === undefined ? sink : ending(child, sink), token)

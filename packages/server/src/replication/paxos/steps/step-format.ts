@@ -141,7 +141,7 @@ export function readAnswer(source: Buffer, from: number, to: number): StepAnswer
   return answer
 }
 
-/** For calls, whose fields may be anything. */
+/** Validates a field of a general call, which may have any type. */
 export function isKey(key: unknown): boolean {
   return Buffer.isBuffer(key) && key.length > 0 && key.length <= KEY_BYTES_MAX
 }
@@ -167,7 +167,7 @@ function stampsBytes(has: number): number {
   return STAMP_BYTES * ((has & 1) + (has >> 1))
 }
 
-/** @returns the offset behind the bytes. */
+/** @returns the offset after the bytes. */
 function put(bytes: Buffer, target: Buffer, at: number): number {
   if (bytes.length > STAMP_BYTES) target.set(bytes, at)
   else copyBytes(bytes, 0, bytes.length, target, at)

@@ -26,8 +26,8 @@ import { readAnswer, stepBytes, writeStep } from './step-format'
 import type { TripTimes } from './trip-times'
 
 /**
- * A cell leaves as much space on its link as it takes, up to this size. That is kept for plain
- * writes, which try again less often than rounds.
+ * A cell is sent only if its link then has as much space left as the cell takes, up to this size.
+ * That space is kept for plain writes, which retry less often than Paxos rounds.
  */
 const SPARED_BYTES_MAX = 1.25 * 1024 * 1024
 
@@ -35,7 +35,7 @@ export interface StepSenderParts {
   /** This node's own replica. */
   readonly own: Pick<Acceptor, 'send'>
   readonly calls: Pick<PeerCalls, 'newId'>
-  /** The way below `FeatureLevel.paxosSteps`. It settles within `ANSWER_MS`. */
+  /** Sends a step below `FeatureLevel.paxosSteps`. The promise settles within `ANSWER_MS`. */
   readonly sendAsCall: (peer: PeerLink, step: Step) => Promise<StepAnswer>
   readonly timers: Timers
   readonly time: LoopTime
@@ -61,7 +61,7 @@ class SentStep implements Due {
   }
 }
 
-/** Takes steps to the replicas, and brings their answers back: see `step.ts`. */
+/** Sends Paxos requests (steps) to the replicas, and routes their answers: see `step.ts`. */
 export class StepSender {
   /** Set once the cluster has datacenters. */
   trips: TripTimes | undefined
@@ -85,7 +85,7 @@ export class StepSender {
     return this.acceptors[seat]
   }
 
-  /** Handles STEP_ACK and FAULT. Other ids are those of calls, or of steps that were given up. */
+  /** Handles STEP_ACK and FAULT. Ignores unknown ids: those of calls, or of abandoned steps. */
   onMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void {
     const sent = to - from < Reply.rest ? undefined : this.sent.get(readUint32(buffer, from))
     if (sent?.peer !== peer) return
@@ -164,8 +164,8 @@ export class StepSender {
   }
 
   /**
-   * Also refuses cells for which the link has no space, as a busy replica would. Too much output
-   * would close the link, and every request on it would fail.
+   * Returns why a step cannot be sent. A cell is also refused if the link has no space for it: too
+   * much queued output would close the link, and every request on it would fail.
    */
   private refusalOf(peer: PeerLink | undefined, cellBytes: number): CassioError | undefined {
     if (this.closed) return callFailures.closed()

@@ -1,15 +1,15 @@
 import { type CassioError, cellKey, copyOf, type StampText } from '@cassiopeia/protocol'
 
 /**
- * A step is what a coordinator asks of one replica about one key. Its way:
+ * A step is one Paxos request: what a coordinator asks of one replica about one key. Its path:
  *
  *   phase ─> step-sender ─> STEP ─> step-service ─> serial-replica
  *     ^                                                  │
  *     └───── step-sender <─ STEP_ACK <─ step-service <───┘
  *
- * Steps travel as plain reads and writes do. All that one turn of the event loop has for a node are
- * a group: they share a frame and a write to the socket, and on the replica a write to each log and
- * its sync. Answers go to a sink, so a step needs no promise and no timer of its own.
+ * Steps travel as plain reads and writes do. All steps for a node from one turn of the event loop
+ * form a group. They share a frame and a write to the socket, and on the replica one write and sync
+ * of each log. Answers go to a `StepSink`, so a step needs no `Promise` and no timer of its own.
  *
  * Rejected: one message and one answer for a whole group. A key that must be read from disk, or a
  * large cell, would hold up all others, and the frame already gathers them at no cost.
@@ -19,13 +19,19 @@ import { type CassioError, cellKey, copyOf, type StampText } from '@cassiopeia/p
 export const ANSWER_MS = 2_000
 
 export const StepKind = Object.freeze({
-  /** The replica promises to take nothing older than `ballot`, and returns its cell. */
+  /** The replica promises to accept nothing older than `ballot`, and returns its cell. */
   prepare: 1,
-  /** The replica takes `cell`, whose stamp is the round's ballot. It promises `ballot`, if any. */
+  /**
+   * The replica stores `cell`, whose stamp is the round's ballot. If `ballot` is set, it is the
+   * coordinator's next ballot, and the replica promises it.
+   */
   accept: 2,
   /** The replica returns its cell, and promises nothing. */
   look: 3,
-  /** A replica outside the home takes a decided `cell`, and passes it on within its datacenter. */
+  /**
+   * For datacenters that run no Paxos: the replica stores a decided `cell`, and passes it on to the
+   * other replicas there.
+   */
   spread: 4,
 })
 export type StepKind = (typeof StepKind)[keyof typeof StepKind]
@@ -38,20 +44,20 @@ export const STEP_METHODS = Object.freeze({
   [StepKind.spread]: 'serial-spread',
 } as const)
 
-/** All kinds have one shape, so that the code on their way meets one class. */
+/** One class for all kinds, so that V8 sees one object shape on the hot path. */
 export class Step {
   ballot: Buffer | undefined = undefined
   cell: Buffer | undefined = undefined
   /**
-   * The version that the round has found (`versionOf`). Watches learn from it which versions have
-   * taken effect. Earlier releases send none.
+   * The version on which the round has built (`versionOf`). Watches learn from it which versions
+   * have taken effect. Earlier releases send none.
    *
-   * A round that `confirms` a version names its own ballot instead. Watches then treat the version
-   * as new, because they may have begun after its first round.
+   * A round that only confirms an earlier round's change (`Advance.confirms`) sends its own ballot
+   * instead. Watches then treat the version as new, because they may have begun after that round.
    */
   parent: StampText | undefined = undefined
 
-  /** @param epoch That of the caller's map. */
+  /** @param epoch The epoch of the sender's cluster map. */
   constructor(
     readonly kind: StepKind,
     readonly epoch: number,
@@ -60,7 +66,6 @@ export class Step {
   ) {}
 }
 
-/** Returns a step that brings a cell. */
 export function stepWith(
   kind: typeof StepKind.accept | typeof StepKind.spread,
   { epoch, partition }: Pick<Step, 'epoch' | 'partition'>,
@@ -74,9 +79,9 @@ export function stepWith(
 }
 
 export class StepAnswer {
-  /** The replica has refused: the next ballot's moment must be later than that of this stamp. */
+  /** Set if the replica has refused. The next ballot needs a later time than this stamp. */
   above: Buffer | undefined = undefined
-  /** It may be a view of the store's memory, and is valid only during the call of the sink. */
+  /** May be a view of the store's memory, so it is valid only during `StepSink.onAnswer`. */
   cell: Buffer | undefined = undefined
   /** For a prepare: the replica may have purged tombstones of the key up to this time. */
   fenceMs = 0
@@ -91,7 +96,7 @@ export function refusalAbove(stamp: Buffer): StepAnswer {
   return answer
 }
 
-/** Gets one of the two calls for each step, possibly before the step's sender has returned. */
+/** Gets exactly one call for each step, possibly before `Acceptor.send` has returned. */
 export interface StepSink {
   onAnswer(token: number, answer: StepAnswer): void
   onFailed(token: number, error: CassioError): void
@@ -105,7 +110,7 @@ export interface Acceptor {
   send(step: Step, sink: StepSink, token: number): void
 }
 
-/** For callers outside rounds. The answer's cell is a copy. @throws CassioError. */
+/** Sends one step, as a promise. The answer's cell is a copy. @throws CassioError. */
 export function askReplica(replica: Pick<Acceptor, 'send'>, step: Step): Promise<StepAnswer> {
   return new Promise((resolve, reject) => {
     const onAnswer = (_: number, answer: StepAnswer) => {

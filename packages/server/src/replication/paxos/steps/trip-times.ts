@@ -6,13 +6,12 @@ import type { ClusterView } from '../../../cluster/topology/cluster-view'
 const TRIP_MS_MAX = 1_000
 
 /**
- * Times this node's steps to replicas in other datacenters, so that rounds can wait in proportion.
- * A round trip within the datacenter counts as 0.
+ * Measures this node's round trips to replicas in other datacenters, so that the waits of Paxos
+ * rounds can scale with them. A round trip within the datacenter counts as 0.
  */
 export class TripTimes {
   private readonly estimates = new WeakMap<PeerLink, LatencyEstimate>()
 
-  /** Returns the estimate that the steps to a node feed. */
   estimateOf(peer: PeerLink): LatencyEstimate {
     const estimate = this.estimates.get(peer) ?? new LatencyEstimate()
     this.estimates.set(peer, estimate)

@@ -10,7 +10,7 @@ import { type Comparison, DAMAGED, type RepairContext, type Work } from '../repa
  * and hashes whole partitions, or has their roots cached.
  */
 export class WholeComparison implements Comparison {
-  /** The partitions that differ, each with the replicas that differ from this one. */
+  /** The partitions that differ, each with the replicas that differ from this node. */
   private readonly differing = new Map<Work, readonly Participant[]>()
 
   /** @param paging The replicas that can list their keys above the cutoff. */

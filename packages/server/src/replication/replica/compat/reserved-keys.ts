@@ -12,20 +12,21 @@ import {
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 
 /**
- * Releases up to 0.3.0 store any key, and hash it to its partition. That includes the keys that now
- * name a keyspace or a partition. Such a **leftover** stays in its hashed partition. Repair and
- * moves copy it; scans, watches and backups leave it out. The store's look-ups rely on a key having
- * one partition, so a read of exactly this key, in a keyspace with its id, may still find it.
- * `services/compat` reports such keys, holds the feature level back for them, and renames them.
+ * Releases up to 0.3.0 store any key, and hash it to its partition. That includes keys whose first
+ * bytes are now reserved to name a keyspace or a partition. Such a **leftover** stays in its hashed
+ * partition. Repair and moves copy it; scans, watches and backups leave it out. The store's
+ * look-ups assume that a key has one partition, so a read of exactly this key, in the keyspace that
+ * its bytes name, may still find it. `services/compat` reports such keys, holds the feature level
+ * back for them, and renames them.
  *
- * Only tables store partitions. The store's `PartitionRule` covers the leftovers in a release's
- * log, and a later copy is flushed before it is acknowledged.
+ * Only tables record a cell's partition. The store's `PartitionRule` handles the leftovers in an
+ * old release's commit log. A leftover that is copied later is flushed before it is acknowledged.
  */
 
-/** Whether a cell lies in another partition than its key has today. */
+/** Whether a cell lies in a different partition than this release computes for its key. */
 export function isLeftover(cell: Buffer, at: number, partition: number, bits: number): boolean {
   const from = at + CELL_HEADER_BYTES
-  // Releases have no partitions beyond those of keyspace 0.
+  // Releases up to 0.3.0 have only the partitions of keyspace 0.
   if (cell[from] !== RESERVED_BYTE || partition >>> bits !== 0) return false
   const to = from + cellKeyLength(cell, at)
   const hash = isColocatedKey(cell, from, to) ? 0 : keyHash(cell, from, to)
@@ -42,7 +43,10 @@ export class ReservedKeys {
     private readonly partitionBits: number,
   ) {}
 
-  /** Whether a release coordinates this write, and has another partition for its key. */
+  /**
+   * Whether a colocated key comes from a coordinator of an old release, which has hashed it to
+   * another partition.
+   */
   isMisplaced(cell: Buffer, at: number, partition: number, hash: number): boolean {
     const from = at + CELL_HEADER_BYTES
     return (
@@ -52,7 +56,10 @@ export class ReservedKeys {
     )
   }
 
-  /** Below the level of colocated keys, one is a leftover even in the partition that it names. */
+  /**
+   * Like the function `isLeftover`. Below `FeatureLevel.colocatedKeys`, a colocated key (one that
+   * names its partition) is a leftover even in the partition that it names.
+   */
   isLeftover(cell: Buffer, at: number, partition: number): boolean {
     const from = at + CELL_HEADER_BYTES
     if (cell[from] !== RESERVED_BYTE) return false

@@ -23,7 +23,7 @@ export type ViewEvent = Exclude<SqlEvent | SqlTableEvent, { readonly type: 'erro
 /** Lines are sent in parts of about this many characters. */
 const PART_LENGTH = 256 * 1024
 
-/** The SDK's encoding. A row of an event begins with its id, and a change's then has its type. */
+/** The SDK's encoding. An event's row begins with its id, and in a change the type follows. */
 const packed: Encoding = {
   query: ({ rows, ...head }) => packSql(head, rows),
   write: (answer) => packSql(answer),
@@ -39,7 +39,7 @@ const packed: Encoding = {
   },
 }
 
-/** The formats of Corrosion. Its times are seconds. */
+/** The JSON formats of Fly.io's Corrosion, for HTTP. Their times are in seconds. */
 const json: Encoding = {
   query(answer) {
     return partsOf(rowLines(answer, undefined, { time: answer.tookMs / 1_000 }))

@@ -1,7 +1,7 @@
 import type { Timers } from '@cassiopeia/env'
 import { CassioError, errorToWire, type SqlAccess, type WireError } from '@cassiopeia/protocol'
 
-/** The messages between a node and the thread of its view. Times are those of the node's clock. */
+/** The messages between a node and the thread of its SQL view. Times are by the node's clock. */
 
 /** The job that the thread runs for as long as the view is open. */
 export interface ViewJob {
@@ -32,7 +32,7 @@ export interface ViewRequest {
   readonly type: 'request'
   readonly id: number
   readonly method: RequestMethod | SubscribeMethod
-  /** Not checked yet. */
+  /** The parameters as the client sent them, not validated yet. */
   readonly params: unknown
   readonly form: EncodingName
   readonly access: SqlAccess
@@ -45,7 +45,7 @@ export type ToView =
   | { readonly type: 'recheck'; readonly id: number; readonly access: SqlAccess }
   | { readonly type: 'unsubscribe'; readonly id: number }
   | { readonly type: 'result'; readonly id: number; readonly result: unknown }
-  /** The error of a `StoreCall`; 'result' is its success. */
+  /** A `StoreCall` has failed. If it succeeds, the message is 'result'. */
   | { readonly type: 'fault'; readonly id: number; readonly error: WireError }
   | { readonly type: 'ping' }
   | { readonly type: 'close' }
@@ -71,11 +71,11 @@ export type StoreCall =
 
 export interface Answered {
   readonly answer: Encoded
-  /** The token of a write or a change of the schema. */
+  /** For a write or schema change: the token that later queries can pass as `after`. */
   readonly seen?: string | undefined
-  /** The result of `SqlEngine.unproven`. */
+  /** For each write in `after` that the view may lack: its keys (`SqlEngine.unproven`). */
   readonly unproven?: readonly (readonly string[])[]
-  /** The result of `SqlEngine.lacking`. */
+  /** The keys of which the view lacks the given version (`SqlEngine.lacking`). */
   readonly lacking?: readonly Buffer[]
 }
 
@@ -116,9 +116,7 @@ export class Outbox<Message> {
   }
 }
 
-/**
- * Copies subarrays in data for the other thread, or their whole backing buffers would be cloned.
- */
+/** Copies subarrays for the other thread. Otherwise their whole buffers would be cloned. */
 export function withOwnBytes<Data>(data: Data): Data {
   const own = (bytes: Uint8Array) =>
     bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)

@@ -18,7 +18,7 @@ import {
 } from './messages'
 import { RemoteStore } from './remote-store'
 
-/** The thread's only job. It holds the view and serves the node's requests, until 'close'. */
+/** The thread's only job: it holds the SQL view and serves the node's requests until 'close'. */
 export function runSqlView(job: unknown, context: WorkerContext): Promise<void> {
   return new Promise((resolve, reject) => {
     const thread = new ViewThread(job as ViewJob, context, resolve)
@@ -32,14 +32,14 @@ export function runSqlView(job: unknown, context: WorkerContext): Promise<void> 
   })
 }
 
-/** A step of the clock that is longer than any time limit. */
+/** A jump of the clock that passes every deadline. */
 const BEYOND_DEADLINES_MS = 3_600_000
 
 class ViewThread {
   private readonly outbox: Outbox<FromView>
   private readonly store = new RemoteStore((message) => this.send(message))
   private engine: SqlEngine | undefined
-  /** By the id of their request. Undefined until the engine has returned the subscription. */
+  /** By request id. The value is undefined until the engine has returned the subscription. */
   private readonly subscriptions = new Map<number, SqlSubscription | undefined>()
   /** A lower bound for the node's clock minus the thread's. Each delivery may tighten it. */
   private offsetMs = Number.NEGATIVE_INFINITY
@@ -56,7 +56,7 @@ class ViewThread {
   receive({ sentMs, messages }: Delivery): void {
     this.offsetMs = Math.max(this.offsetMs, sentMs - this.context.clock.monotonicMs())
     this.engine ??= this.openEngine()
-    // The job fails, so the node replaces the thread.
+    // Throwing fails the job, so that the node replaces the thread.
     if (this.engine.error !== undefined) throw this.engine.error
     for (const message of messages) this.take(message, this.engine)
   }
@@ -122,7 +122,7 @@ class ViewThread {
     engine: SqlEngine,
   ): Promise<Answered> {
     const { access, form } = request
-    // The engine checks requests.
+    // The engine validates the parameters.
     const params = request.params as never
     const encoding = ENCODINGS[form]
     const sinceMs = this.nowMs()

@@ -13,13 +13,13 @@ import { REDIS_NEEDS } from '../../../../cluster/access/needs/redis'
 import { needOf } from '../../required-permissions'
 
 /**
- * Translates the rules of ACL SETUSER into changes of a user. A rule that would have to be enforced
- * differently than in Redis is refused, with the rule to write instead. Pure.
+ * Translates the rules of ACL SETUSER into changes of a user. A rule that cannot be enforced as in
+ * Redis is refused, and the error names the rule to write instead. Pure.
  */
 
 const NO_PREFIX = Buffer.alloc(0)
 const KEY_KINDS: readonly GrantKind[] = ['read', 'write', 'write-only']
-/** Categories that Redis does not have. `+@cassio-users` grants the privilege 'users'. */
+/** The prefix of categories that Redis lacks. `+@cassio-users` grants the privilege 'users'. */
 export const PRIVILEGE_CATEGORY = 'cassio-'
 const ADMINISTRATION: UserRule = {
   do: 'revoke-all',
@@ -74,20 +74,20 @@ const WORDS: Readonly<Record<string, readonly UserRule[]>> = {
   '-flushdb': [withhold('flush')],
 }
 
-/** Rules about what every user has, and about what does not exist here. */
+/** Rules that are ignored: they allow what every user has, or name features that do not exist. */
 const WITHOUT_EFFECT: ReadonlySet<string> = new Set([
   ...['+@connection', '+@transaction', '+@scripting'],
   ...['+watch', '+eval', '+evalsha', '+eval_ro', '+evalsha_ro', '+script'],
   ...['+@geo', '-@geo', '+@hyperloglog', '-@hyperloglog'],
   ...['sanitize-payload', 'skip-sanitize-payload', 'clearselectors'],
 ])
-/** Redis' other categories. */
+/** Redis' finer categories, which cannot be allowed or denied here. */
 const FINER = /^(keyspace|string|bitmap|hash|list|set|sortedset|stream|fast|slow|blocking)$/
 const BY_CATEGORY = 'use +@read, +@write and +@pubsub, and limit the keys with ~PREFIX*'
 const FOR_EVERY_USER = 'every user has these commands, within its keys; leave this rule out'
 
 /**
- * @param isUnsupported Whether Redis has a command that this server does not have.
+ * @param isUnsupported Whether a name is a Redis command that this server lacks.
  * @throws ReplyError
  */
 export function parseRules(
@@ -148,7 +148,7 @@ function parseRule(
   }
 }
 
-/** @param pattern Its bytes as latin1. */
+/** @param pattern The pattern's bytes as a latin1 string. */
 function grantOf(kind: GrantKind, mark: string, pattern: string): readonly UserRule[] | string {
   const [literal] = /^(?:[^*?[\\]|\\.)*/s.exec(pattern)!
   if (/^\*+$/.test(pattern.slice(literal.length))) {
@@ -175,7 +175,7 @@ function categoryRule(isAdded: boolean, name: string): readonly UserRule[] | str
 function commandRule(isAdded: boolean, name: string): readonly UserRule[] | string {
   const rows = Object.keys(REDIS_NEEDS).filter((row) => row === name || row.startsWith(`${name}|`))
   if (rows.length === 0) {
-    // Redis has more subcommands, such as CLIENT KILL.
+    // Rules about subcommands that this server lacks, such as CLIENT KILL, are ignored.
     const isOfFamily = Object.keys(REDIS_NEEDS).some((row) => {
       return name.includes('|') && row.startsWith(name.slice(0, name.indexOf('|') + 1))
     })

@@ -14,7 +14,7 @@ import { PRIVILEGE_CATEGORY } from './acl-rules'
 
 /** Describes users, categories and refusals in the shapes that Redis 7.0 gives them. Pure. */
 
-/** Stands for a password. Redis shows its SHA-256, which nodes do not keep. */
+/** Shown in place of a password. Redis shows the password's SHA-256, which nodes do not keep. */
 const HIDDEN = 'hidden'
 const MARKS: Partial<Record<GrantKind, string>> = {
   write: '~',
@@ -60,7 +60,7 @@ export function userLine(user: UserInfo): Buffer {
   ])
 }
 
-/** @param words Their bytes as latin1. */
+/** @param words Each word's bytes as a latin1 string. */
 function joined(words: readonly string[]): Buffer {
   return Buffer.from(words.join(' '), 'latin1')
 }
@@ -74,7 +74,7 @@ function flagsOf({ name, isEnabled, passwords, byCertificate }: UserInfo): strin
 }
 
 function patternsOf({ grants }: UserInfo, isOfChannels: boolean): string[] {
-  // Redis' rules cannot name a keyspace, and these grants must not look like those of keyspace 0.
+  // Omit grants in other keyspaces: Redis' rules would show them as grants in keyspace 0.
   return grants
     .filter(({ keyspaceId }) => keyspaceId === undefined)
     .filter(({ kind }) => !isPrivilege(kind) && (kind === 'channels') === isOfChannels)
@@ -124,7 +124,7 @@ export function commandsIn(
   return Object.keys(REDIS_NEEDS).filter((row) => isIn(row, find(row.split('|')[0]!)!))
 }
 
-/** An entry of ACL LOG. Refusals of the SDK and of HTTP are among them. */
+/** Formats an entry of ACL LOG. The log also lists refused requests of the SDK and of HTTP. */
 export function logEntry(entry: AuditEntry, wallMs: number): Reply {
   const { event, what, key, need, user, remote, node, protocol } = entry
   const command = event === 'login' ? 'auth' : what.toLowerCase().replaceAll(' ', '|')

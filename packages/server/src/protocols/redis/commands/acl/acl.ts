@@ -29,7 +29,7 @@ import { ACL_CATEGORIES, commandsIn, logEntry, rootUser, userFields, userLine } 
 type Find = (name: string) => CommandSpec | undefined
 
 const USERNAME = argument('username')
-/** These three are as in Redis. */
+/** This default and the two below are the same as in Redis. */
 const LOG_SHOWN = 10n
 const PASSWORD_BITS = 256n
 const PASSWORD_BITS_MAX = 4096n
@@ -111,7 +111,7 @@ export function aclCommand(find: Find): CommandSpec {
     name: 'acl',
     arity: -2,
     flags: [],
-    // Later requests of a pipeline see the changed users.
+    // Runs alone, so that later requests of a pipeline see the changed users.
     alone: true,
     group: 'server',
     since: '6.0.0',
@@ -132,7 +132,7 @@ async function edit({ gateway, login }: RespSession, change: AccessEdit): Promis
   const { node, deadlineMs, repeatedLines } = gateway
   try {
     const answer = (await node.call('access', change, deadlineMs, login)) as AccessAnswer
-    // The replies of Redis have no place for this.
+    // Logged, because Redis' reply has no field for it.
     if (answer.pending.length > 0) {
       const members = answer.pending.join(', ')
       repeatedLines.warn('a change of users has not reached all members yet', { members })

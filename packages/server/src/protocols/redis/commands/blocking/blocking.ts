@@ -37,26 +37,26 @@ const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
 const TIMEOUT = argument('timeout', 'double')
 /** How often a waiting command reads again, to find changes made through other nodes. */
 const POLL_EVERY_MS = 50
-/** One read in this many goes to a quorum. The others only ask the nearest replica. */
+/** One poll in this many uses the client's level. The others ask only the nearest replica. */
 const QUORUM_POLL_EVERY = 8
-/** A key that a command waits for takes this much memory besides its name, which is kept twice. */
+/** The memory overhead of each awaited key, besides its name, which is stored twice. */
 const KEY_BYTES = 512
 const TIMEOUT_MS_MAX = 2 ** 47
 /** Long enough for a TCP reset to come back from a client that has closed its connection. */
 const RESET_WAIT_MS = 50
 
 /**
- * Commands that wait until there is something to take.
+ * Commands such as BLPOP, which wait until there is something to take.
  *
  * As in Redis, a client that closes its connection, or only its sending side, has stopped waiting,
- * and its command must not take anything any more. This is checked last when the change is applied
- * to the value. If the client disconnects while replicas commit that change, the element was never
- * sent, and is put back. An element can only be lost if the client disconnects while the answer is
- * on its way, or if the node stops before it has put the element back.
+ * and its command must take nothing more. The last check is made when the change is applied to the
+ * value. If the client disconnects while the replicas commit that change, the element is put back.
+ * So an element is lost only if the client disconnects while the answer is on its way, or if the
+ * node stops before it has put the element back.
  *
- * The first read does not count as waiting: a client may send its requests, close its sending side
- * and then read the answers. Whether it has closed the whole connection is only known when
- * something is sent to it: see `beginAnswer`.
+ * The first attempt does not count as waiting, because a client may send its requests, close its
+ * sending side and then read the answers. Whether such a client has closed the whole connection
+ * shows only when something is sent to it: see `beginAnswer`.
  */
 export const BLOCKING_COMMANDS: readonly CommandSpec[] = [
   popping(
@@ -192,8 +192,7 @@ function moving(
       const move = moveOf(given)
       const keys = given.slice(0, 2)
       return waitFor(session, 'list', keys.slice(0, 1), given.at(-1)!, async (_key, isGone) => {
-        // If the client disconnects during the move, nothing is lost: the element is in the other
-        // list.
+        // A disconnect during the move loses nothing: the element is in the other list.
         const moveUnlessGone: MultiKeyOperation = (at) => (isGone() ? null : move(at))
         const { gateway, level } = session
         return (await gateway.keyService.transact(moveUnlessGone, keys, { level })) ?? undefined
@@ -210,9 +209,8 @@ function moveOf(args: readonly Buffer[]): MultiKeyOperation {
 }
 
 /**
- * Takes something from one key.
- * @returns the key and what was taken; undefined if there was nothing, or if the client has
- *   disconnected.
+ * Pops from one key.
+ * @returns the key and the items taken; undefined if there were none or the client is gone.
  */
 async function takeFrom(
   session: RespSession,
@@ -239,7 +237,7 @@ async function takeFrom(
   const restore = putBack(taken)
   const restoreWithExpiry: KeyOperation<Reply> = (found) => {
     const effect = restore(found)
-    // The key was deleted with its last element, and so was its expiry time.
+    // Taking the last element deleted the key, so its expiry time must be restored too.
     if (found !== undefined || !effect.next) return effect
     return { ...effect, next: { ...effect.next, expiryMs } }
   }
@@ -268,8 +266,8 @@ async function beginAnswer(session: RespSession, answer: Reply): Promise<Reply> 
 }
 
 /**
- * Tries to take something from the first key that is not empty, until it succeeds or the time is
- * up. Within EXEC it tries only once.
+ * Tries to pop from the first key that is not empty, until that succeeds or the timeout passes.
+ * Within EXEC it tries only once.
  * @param take Resolves to undefined if another client was faster.
  */
 async function waitFor(
@@ -281,8 +279,7 @@ async function waitFor(
 ): Promise<Reply> {
   return waitUntil(session, keys, parseTimeoutMs(timeout), async (attempt, level) => {
     const isGone = () => session.closed || (attempt > 0 && session.isInputEnded)
-    // A key of another type is an error at first. Later it only means that there is nothing to
-    // take.
+    // A key of the wrong type is an error on the first attempt, and counts as empty later.
     const isThere = (found: FoundValue | undefined) =>
       found !== undefined && (attempt === 0 || typeOf(found) === TYPES[group])
     for (const key of keys) {
@@ -316,13 +313,13 @@ function nearestLevel({ level }: RespSession): ConsistencyCode {
 }
 
 /**
- * Calls `find` until it finds something or the time is up: at regular intervals, and immediately
- * when one of the keys is changed through this node. It stops when the client has closed its
- * sending side. It fails when the client has lost a permission that the command needs, and on a
- * plain connection when TLS becomes required.
+ * Polls with `find` until it finds something or the timeout passes: at regular intervals, and
+ * immediately when one of the keys is changed through this node. Polling stops when the client has
+ * closed its sending side. It fails when the client loses a permission that the command needs, or
+ * when TLS becomes required and the connection lacks it.
  *
- * @param find Gets the consistency level for its reads. The first one asks a quorum, and so does
- *   one after a change, which the nearest replica may not have yet. Most others ask only that one.
+ * @param find Gets the consistency level to read at. That is the client's level at first, and after
+ * a change, which the nearest replica may not have yet. Most polls ask only that replica.
  */
 export async function waitUntil(
   session: RespSession,
@@ -342,15 +339,15 @@ export async function waitUntil(
     if (first !== undefined || session.isExecuting) return first ?? NO_ARRAY
     session.isBlocked = true
     waiters.clients += 1
-    // Its bytes no longer count among the requests in progress.
+    // Lets the connection take this command's bytes off the input budget.
     if (bytes > INPUT_FREE_BYTES) session.goOn()
     for (let attempt = 1; ; attempt += 1) {
-      // No read is in progress here, so this error means that nothing was taken.
+      // No attempt is in progress here, so the client can rely on nothing having been taken.
       const { tlsRefusal } = session
       if (tlsRefusal !== undefined) throw tlsRefusal
       const leftMs = untilMs - session.gateway.time.refresh()
       if (session.isInputEnded || leftMs <= 0) break
-      // Redis does the same: the clients then connect to another node and wait there.
+      // A stopping node disconnects, as Redis does. The client then waits on another node.
       if (node.isStopping) session.drop()
       const hasChanged = !node.isStopping && (await waiter.wait(Math.min(leftMs, POLL_EVERY_MS)))
       session.keyspace.check()

@@ -8,10 +8,7 @@ import { Double, NO_ARRAY, type Reply } from '../../protocol/reply'
 import { popping, pushing } from '../lists/list-operations'
 import { changingSorted } from '../sorted-sets/sorted-set-operations'
 
-/**
- * How a command takes something from a key, and how it is put back if the client has disconnected
- * in the meantime.
- */
+/** How a command pops from a key, and how to put the items back if the client has gone. */
 export interface PopOperation {
   /**
    * Returns an operation that takes items from the value. Its reply is the command's answer without
@@ -21,7 +18,7 @@ export interface PopOperation {
   readonly putBack: (taken: readonly Reply[]) => KeyOperation<Reply>
 }
 
-/** Takes something from the first of these keys that is not empty. */
+/** A request to pop from the first of these keys that is not empty. */
 export interface PopRequest {
   readonly keys: readonly Buffer[]
   readonly pop: PopOperation
@@ -59,8 +56,7 @@ const SIDES: Readonly<
 }
 
 /**
- * Parses the arguments of LMPOP and ZMPOP.
- * @param args Begin with the number of keys.
+ * Parses the arguments of LMPOP and ZMPOP, from `numkeys` on.
  * @throws ReplyError
  */
 export function parsePopRequest(
@@ -90,10 +86,7 @@ export function popFirst({ keys, pop }: PopRequest): MultiKeyOperation {
   }
 }
 
-/**
- * Parses a number that must be at least 1.
- * @throws ReplyError with `message`
- */
+/** Parses a number that must be at least 1. @throws ReplyError with `message`. */
 export function parsePositive(text: Buffer, message: string): number {
   const count = parseIndex(text, message)
   if (count < 1) throw refusal(message)
@@ -125,7 +118,7 @@ function pairOf({ member, score }: ScoredMember): Reply[] {
   return [member, new Double(score)]
 }
 
-/** Adds members to a sorted set, unless another client has added them again. */
+/** Puts members back into a sorted set, unless another client has added them meanwhile. */
 function addScored(pairs: readonly (readonly Reply[])[]): KeyOperation<Reply> {
   const entries = pairs.map(([member, score]) => {
     return { member: member as Buffer, score: (score as Double).value }

@@ -20,10 +20,7 @@ export interface KeyFamilySpec
   readonly subcommands: Readonly<Record<string, KeySubcommand>>
 }
 
-/**
- * Defines a command all of whose subcommands concern one key. They can be part of transactions and
- * scripts.
- */
+/** Defines a command whose subcommands each take one key. They work in MULTI and scripts too. */
 export function keyFamily(spec: KeyFamilySpec): CommandSpec {
   const { name, subcommands } = spec
   const runnable = Object.entries(subcommands).map(([word, each]): [string, Subcommand] => {

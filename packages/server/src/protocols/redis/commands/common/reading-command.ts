@@ -13,10 +13,7 @@ import { keysOf } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 
-/**
- * One command reads at most this many keys. The limit for transactions is lower, because they read
- * all keys again.
- */
+/** Limits the keys of one read command. Transactions reread keys, so their limit is lower. */
 const KEYS_MAX = 100_000
 
 /**
@@ -89,8 +86,8 @@ export function readingCommand(
 }
 
 /**
- * Reads keys and runs `operation` on them, again and again until all keys that `operation` asks for
- * were read.
+ * Runs `operation` on keys that were read beforehand. If it asks for further keys, they are read
+ * and it runs again, until no key is missing.
  * @param known Keys that `operation` certainly needs.
  */
 export async function readAndRun(
@@ -127,7 +124,7 @@ export async function readAndRun(
     })
     const { level } = session
     const reply = await keyService.readElements(level, undefined, run)
-    // A transaction can keep the changes of a large collection waiting.
+    // A large collection kept changing during the read. A transaction holds off the writers.
     if (reply === OUTDATED) {
       return keyService.namingHome(known, level, keyService.transact(operation, known, { level }))
     }

@@ -4,7 +4,7 @@ import type { RespSession } from '../../resp-session'
 
 const ID_BYTES = 16
 
-/** Call it when a command begins that may build its result in pages. */
+/** Returns what a command needs to build its result in pages. Call it as the command begins. */
 export function stagingCallerOf(session: RespSession, keys: readonly Buffer[]): StagingCaller {
   const { node } = session.gateway
   const { shared } = node.coordinator

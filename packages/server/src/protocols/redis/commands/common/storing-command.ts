@@ -12,8 +12,8 @@ export interface Computed<Cursor> {
   /** Whether computing all of it in one transaction would delay other clients. */
   isLong(page: PageLimits): boolean
   /**
-   * @param alternative What the refusal recommends.
-   * @returns all of it as a small collection; undefined if it is empty.
+   * @param alternative The advice for the error if the result is too large.
+   * @returns the whole result as a small collection; undefined if it is empty.
    * @throws CassioError CASSIO_VALUE_TOO_LARGE.
    */
   value(alternative: string): Buffer | undefined
@@ -28,9 +28,9 @@ export interface StoreRequest<Cursor> {
 }
 
 /**
- * Defines a command that stores a computed collection, and returns its number of members. Outside
- * transactions a long result is built in pages, and may have any size. If its sources keep changing
- * meanwhile, it is computed in one transaction after all, if that is possible.
+ * Defines a command such as SUNIONSTORE, which stores a computed collection and returns its number
+ * of members. Outside transactions, a long result is built in pages and may have any size. If the
+ * sources keep changing meanwhile, the command falls back to one transaction, if the result fits.
  */
 export function storingCommand<Cursor>(
   spec: Omit<CommandSpec, 'run' | 'multiKey'>,

@@ -14,7 +14,7 @@ const OTHERS: ReadonlySet<string> = new Set(
 )
 
 /**
- * Explains why a command of Redis is not available. Pure.
+ * Returns the error for a Redis command that this server lacks. Pure.
  *
  * @param name In lower case.
  * @returns undefined for a command that Redis does not have either.

@@ -8,7 +8,7 @@ import { runSubcommand, type Subcommands } from '../../subcommands'
 
 const NAME_BYTES_MAX = 256
 const DETAILS = ['lib-name', 'lib-ver']
-/** The types of clients that Redis distinguishes. All clients here are of the first one. */
+/** The types of clients that Redis distinguishes. All clients here count as 'normal'. */
 const TYPES = ['normal', 'master', 'slave', 'replica', 'pubsub']
 
 const SUBCOMMANDS: Subcommands = {

@@ -120,8 +120,7 @@ function hello(session: RespSession, args: Buffer[], from = 1): Reply | Promise<
   if (version !== 2n && version !== 3n) {
     throw new ReplyError('NOPROTO unsupported protocol version')
   }
-  // As in Redis, options take effect one after the other. An error in a later one does not undo
-  // earlier ones.
+  // As in Redis, options take effect in order, and an error does not undo earlier options.
   for (let i = from; i < args.length; ) {
     const option = args[i]!.toString('latin1').toUpperCase()
     if (option === 'AUTH' && i + 2 < args.length) {

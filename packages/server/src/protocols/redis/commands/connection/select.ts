@@ -13,7 +13,7 @@ export const SELECT_COMMAND: CommandSpec = {
   name: 'select',
   arity: 2,
   flags: ['loading', 'stale', 'fast'],
-  // Requests in progress keep the keyspace and the level with which they began.
+  // Runs alone, so that requests in progress keep their keyspace and level.
   alone: true,
   group: 'connection',
   since: '1.0.0',
@@ -25,13 +25,14 @@ export const SELECT_COMMAND: CommandSpec = {
       session.select(findKeyspace(gateway, word!))
       return OK
     } catch (error) {
-      // Some clients ignore the error, and would go on in a keyspace that they did not ask for.
+      // Some clients ignore the error, and would continue in the wrong keyspace. So disconnect if
+      // the node has no cluster map yet, or else select a stand-in that refuses all keys.
       if (gateway.node.epoch === 0) session.quit()
       else if (isMissing(error, word!)) session.select(session.keyspace.missing(shown(word!)))
       throw error
     }
   },
-  // The next commands get their whole keys when they are queued, so the keyspace is found now.
+  // Later commands get their keyspace prefix when they are queued, so look the keyspace up now.
   whenQueued: ({ gateway, transaction }, [word]) => {
     const queued = (run: CommandSpec['run']) =>
       new Command({ ...SELECT_COMMAND, alone: false, run })
@@ -43,7 +44,7 @@ export const SELECT_COMMAND: CommandSpec = {
         return OK
       })
     } catch (error) {
-      // A mistyped keyspace ends the transaction. Redis reports all errors of SELECT at EXEC.
+      // An unknown keyspace aborts the transaction. Other errors wait for EXEC, as in Redis.
       const { code } = error as ReplyError
       if (code === 'CASSIO_NO_KEYSPACE' || gateway.node.epoch === 0) throw error
       return queued(() => {
@@ -54,8 +55,8 @@ export const SELECT_COMMAND: CommandSpec = {
 }
 
 /**
- * Whether SELECT has failed only because a keyspace does not exist now. Other failures are those of
- * a Redis with as many databases, after which programs expect to stay where they are.
+ * Whether SELECT has failed only because the keyspace does not exist now. Any other failure would
+ * also occur in Redis, where programs expect to stay in their current database afterwards.
  */
 function isMissing(error: unknown, word: Buffer): boolean {
   if ((error as ReplyError).code !== 'CASSIO_NO_KEYSPACE') return false

@@ -35,7 +35,7 @@ export const COPY_COMMAND: CommandSpec = {
     optional(word('REPLACE')),
   ],
   summary: 'Copies the value of a key to another key.',
-  // The option DB turns into the destination's 18 bytes. It stays only if it is wrong.
+  // Turns the option DB into the destination's keyspace prefix. An invalid DB option is kept.
   withKeyspace: (keyspace, [from, to, ...options]) => {
     const rest: Buffer[] = []
     let whole = to!
@@ -65,7 +65,7 @@ export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
   since: '1.0.0',
   arguments: [KEY, argument('db', 'integer')],
   summary: 'Moves a key to another keyspace, unless it has a value there.',
-  // The destination becomes a third argument, if its keyspace exists.
+  // Appends the destination's whole key as a third argument, if its keyspace exists.
   withKeyspace: (keyspace, args) => {
     const to = keyIn(keyspace, args[1], args[0]!)
     return to === undefined ? args : [...args, to]
@@ -74,21 +74,21 @@ export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
     parseInteger(number!)
     if (to === undefined) throw refusal(OUT_OF_RANGE)
     if (from!.equals(to)) throw refusal(SAME)
-    // A large collection is copied, because the keys of its elements name their keyspace.
+    // Copy and delete, because the keys of a large collection's elements contain their keyspace.
     const copy = copying(caller, { from: from!, to, isReplacing: false }, 'whole')
     return (keys) => (copy(keys) === 0 ? 0 : keys.update(from!, () => ({ next: null, reply: 1 })))
   },
 })
 
-/** Returns the same key in the keyspace with a number; undefined if there is no such keyspace. */
+/** Returns `key` with the prefix of the keyspace numbered `word`; undefined if there is none. */
 function keyIn(own: ClientKeyspace, word: Buffer | undefined, key: Buffer): Buffer | undefined {
   const number = word && smallInteger(word)
   return number === undefined ? undefined : own.at(number)?.wholeKey(withoutKeyspace(key))
 }
 
 /**
- * A collection of more than one page is copied in pages. If it keeps changing meanwhile, it is
- * copied in one transaction after all, if that is possible.
+ * Runs COPY. A collection of more than one page is copied page by page. If it keeps changing
+ * meanwhile, the copy falls back to one transaction, if the collection fits.
  */
 async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
   const { keyService, node } = session.gateway

@@ -74,7 +74,6 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-/** The effect of DEL and EXISTS on each key in transactions and scripts. */
 function deletePlan(): KeyOperation<number> {
   return (found) => (found === undefined ? { reply: 0 } : { next: null, reply: 1 })
 }
@@ -95,8 +94,7 @@ async function deleteMany(session: RespSession, args: Buffer[]): Promise<Reply> 
   try {
     const found = await forEach(session, keys, async (key) => {
       const hadValue = await exists(session, key)
-      // The tombstone is written even if no value was found: a replica that was not asked may still
-      // have one.
+      // Write the tombstone even if no value was found: a replica that was not asked may have one.
       session.keyspace.check()
       await keyService.write(key, null, session.level)
       deleted += 1

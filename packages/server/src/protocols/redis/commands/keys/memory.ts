@@ -13,9 +13,7 @@ import { argument, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 
-/**
- * An element's cell without the user's bytes: its key has a generation, a kind and 8 bytes more.
- */
+/** The overhead of an element's cell. Its key holds a generation, a kind and 8 more bytes. */
 const ELEMENT_BYTES = cellBytes(COLOCATED_REST_AT + STAMP_BYTES + 9, 0)
 
 const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
@@ -42,7 +40,7 @@ export const MEMORY_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-/** Returns the size of a key's cells. That of a large collection's elements is an estimate. */
+/** Returns the size of a key's cells. For a large collection's elements it is an estimate. */
 function usageOf(key: Buffer, { kind, bytes }: StoredValue): number {
   const own = cellBytes(key.length, bytes.length)
   if (kind !== HEADER_KIND) return own
@@ -52,11 +50,7 @@ function usageOf(key: Buffer, { kind, bytes }: StoredValue): number {
   return own + copies * (size.bytes + size.count * ELEMENT_BYTES)
 }
 
-/**
- * Checks the option SAMPLES, which has no effect here: in Redis it says how many parts of a value
- * to measure.
- * @throws ReplyError for wrong options.
- */
+/** Validates the option SAMPLES, which has no effect here. @throws ReplyError. */
 function checkUsageOptions(options: readonly Buffer[]): void {
   for (let i = 0; i < options.length; i += 2) {
     const isSamples = options[i]!.toString('latin1').toLowerCase() === 'samples'

@@ -54,7 +54,7 @@ interface SortRequest {
 
 type Finder = Pick<AtomicKeys, 'find'>
 
-/** Each GET multiplies the items. A list has about this many elements at most. */
+/** Limits the items that several GET options produce. A list has about this many at most. */
 const RESULTS_MAX = 1_000_000
 const STAR = '*'.charCodeAt(0)
 const NOTHING = Buffer.alloc(0)
@@ -139,7 +139,7 @@ function parseRequest([key, ...args]: readonly Buffer[], mayStore: boolean): Sor
   return { key: key!, isDescending, isText, limit, by, gets, destination }
 }
 
-/** The parts of the BY and GET patterns before their stars. */
+/** Returns the key prefixes that the BY and GET patterns can read: the parts before the `*`. */
 function prefixesOf({ key, by, gets }: SortRequest): readonly Buffer[] {
   const patterns = [by ?? NOTHING, ...gets].filter((pattern) => pattern.includes(STAR))
   return patterns.map((pattern) =>
@@ -151,7 +151,7 @@ function sort(request: SortRequest, login: Login): MultiKeyOperation {
   const { key, limit, gets, destination } = request
   const prefix = prefixOf(key)
   return (keys) => {
-    // A readable prefix is not enough: an element could complete it to one of the cluster's keys.
+    // Check each key, since an element could complete a readable prefix to an internal key.
     const referred: Finder = {
       find: (name) => {
         const whole = prefix.length === 0 ? name : Buffer.concat([prefix, name])
@@ -224,7 +224,7 @@ function inOrder(
     const text = by === undefined ? element : findBy(referred, by, element)
     return isText ? text : numberOf(text)
   }
-  // A scan cannot read other keys.
+  // With BY, sorting reads other keys, which `Collection.scan` cannot do in the background.
   const scanned = by === undefined ? large : undefined
   const steps = () => sorted(scanned, source, byOf, isDescending)
   return runSteps(scanned, ['sorted', isText, isDescending], steps)

@@ -9,8 +9,8 @@ import type { Reply } from '../../protocol/reply'
 export const LISTS: FormOperations = inForms(DataType.list)
 
 /**
- * The reply is the new length.
- * @param mustExist Whether a key without a value stays without one.
+ * Returns a push operation, whose reply is the new length.
+ * @param mustExist If true, a missing list is not created.
  */
 export function pushing(
   side: list.Side,

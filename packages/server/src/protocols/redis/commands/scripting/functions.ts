@@ -4,10 +4,7 @@ import type { CommandSpec } from '../../command'
 import { OK } from '../../protocol/reply'
 import { runSubcommand, type Subcommands } from '../../subcommands'
 
-/**
- * Functions are not supported. These subcommands exist for programs that call them before they load
- * functions, or to clean up.
- */
+/** Stubs for programs that call them at startup or cleanup. Functions are not supported. */
 const SUBCOMMANDS: Subcommands = {
   flush: {
     arity: -2,

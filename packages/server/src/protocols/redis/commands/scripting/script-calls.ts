@@ -16,16 +16,15 @@ import { isScan, ScanNeeded, type TransactionScans } from '../../transaction-sca
 import { withWholeKeys } from '../../whole-keys'
 import { findKeyspace } from '../connection/select'
 
-/** The limit for the arguments of a scan, which are kept with its reply. */
+/** Limits the arguments of a scan in a script, because they are stored with its reply. */
 const SCAN_BYTES_MAX = 4 * 1024
 
-/** The conditions under which a script runs. */
 export interface ScriptOptions {
   readonly isReadOnly: boolean
   readonly scans: TransactionScans
   /** With the same seed, each run of the script picks the same random members. */
   readonly seed: number
-  /** The keyspace in which it begins. As in Redis, its SELECT does not affect its client. */
+  /** The script's initial keyspace. As in Redis, a script's SELECT does not affect its client. */
   readonly keyspace: ClientKeyspace
 }
 
@@ -97,8 +96,8 @@ export function callsOn(
 }
 
 /**
- * Returns an error that the script may catch.
- * @throws NodeRefusal for all others. That ends the script, even within `pcall`.
+ * Returns a command's own error, which the script may catch.
+ * @throws NodeRefusal for any other error. That ends the script, even within `pcall`.
  */
 function caught(error: unknown): ReplyError {
   if (isCommandError(error)) return error
@@ -143,9 +142,7 @@ const wrongArguments = () => refusal('Wrong number of args calling Redis command
 
 type OwnCommand = (keys: AtomicKeys, session: Caller, args: readonly Buffer[]) => Reply
 
-/**
- * Commands that cannot be part of a transaction in general, with their implementation for scripts.
- */
+/** Commands without keys that scripts may call. Each has its own implementation for scripts. */
 const OWN_COMMANDS: Readonly<Record<string, OwnCommand>> = Object.freeze({
   echo: (_keys, _session, [message]) => message,
   ping: (_keys, _session, [message, ...more]) => {

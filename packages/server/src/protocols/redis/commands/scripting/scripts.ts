@@ -74,7 +74,7 @@ export function scriptCommands(find: Find): readonly CommandSpec[] {
       subcommands: SUBCOMMANDS,
       summary: 'Manages the scripts that EVALSHA runs.',
       run: runSubcommand('script', SUBCOMMANDS),
-      // The command runs after the commit, but an EVALSHA of the same MULTI needs the script before.
+      // SCRIPT LOAD runs after the commit, too late for an EVALSHA in the same MULTI. So load now.
       whenQueued: ({ gateway }, [name, source, ...more]) => {
         const isLoad = nameOf(name!) === 'load' && source !== undefined && more.length === 0
         if (isLoad && gateway.scriptRunner.check(source) === undefined) gateway.scripts.add(source)
@@ -129,7 +129,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
         ? 'Runs a Lua script.'
         : 'Runs a Lua script that was sent to this node before, with EVAL or SCRIPT LOAD.',
     keysIn: (args) => parseWords(args).keys,
-    // A script names further keys while it runs, so its first word carries the keyspace too.
+    // A script names more keys as it runs, so its first argument carries the keyspace prefix.
     withKeyspace: (keyspace, args) => {
       args[0] = keyspace.wholePrefix(args[0]!)
       return args
@@ -162,8 +162,7 @@ function nameOf(sha1: Buffer): string {
 }
 
 /**
- * Parses the keys and the other arguments of a script.
- * @param words Begin with the script or its SHA-1.
+ * Splits the arguments of EVAL, which begin with the script or its SHA-1, into KEYS and ARGV.
  * @throws ReplyError if the number of keys is wrong.
  */
 function parseWords(words: readonly Buffer[]): Pick<Script, 'keys' | 'args'> {
@@ -173,10 +172,7 @@ function parseWords(words: readonly Buffer[]): Pick<Script, 'keys' | 'args'> {
   return { keys: words.slice(2, 2 + count), args: words.slice(2 + count) }
 }
 
-/**
- * Returns a script's effect on keys. If the script fails, the operation throws, and nothing is
- * changed.
- */
+/** Returns a script as an operation. If the script fails, it throws and changes nothing. */
 function runIn(
   session: Caller,
   script: Script,

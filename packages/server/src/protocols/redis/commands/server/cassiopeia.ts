@@ -19,7 +19,7 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
     name: 'cassio.consistency',
     arity: -1,
     flags: ['fast'],
-    // Requests in progress keep the level with which they began.
+    // Runs alone, so that requests in progress keep their level.
     alone: true,
     group: 'cassiopeia',
     since: '0.1.0',
@@ -35,12 +35,12 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
       }
       return OK
     },
-    // The command runs after the commit, but the transaction needs the level before it.
+    // In MULTI this command runs after the commit, so set the transaction's level now.
     whenQueued: ({ transaction }, args) => {
       try {
         if (args.length === 1) transaction!.level = parseLevel(args[0]!)
       } catch {
-        // EXEC has the error among its replies.
+        // The command fails again when it runs, and EXEC reports that error.
       }
       return undefined
     },

@@ -7,7 +7,7 @@ import { type Reply, Status } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommand, type Subcommands } from '../../subcommands'
 
-/** More than there are commands. A description is a thousand times longer than its name. */
+/** Limits the names in a request, because each gets a description a thousand times longer. */
 const NAMES_MAX = 1_024
 const NAMES = [optional(many(argument('command-name')))]
 
@@ -97,8 +97,7 @@ function infoOf(spec: CommandSpec): Reply {
   const family = Object.entries(subcommands).map(([word, each]) =>
     infoOf({ ...spec, ...each, name: `${name}|${word}`, subcommands: {} }),
   )
-  // Like Redis, this shows keys and flags only for the subcommands, not for the command that
-  // contains them.
+  // Like Redis, show keys and flags only for the subcommands, not for their parent command.
   const isFamilyOnKeys = family.length > 0 && spec.keys !== undefined
   const { first, last, step } = (!isFamilyOnKeys && spec.keys) || { first: 0, last: 0, step: 0 }
   const marks = new Set((isFamilyOnKeys ? [] : spec.flags).map((flag) => new Status(flag)))

@@ -6,10 +6,7 @@ import type { CommandSpec } from '../../command'
 import { Verbatim } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 
-/**
- * The version of Redis that this server implements. Clients use it to decide which commands to
- * send.
- */
+/** The Redis version that this server reports. Clients choose their commands by it. */
 export const REDIS_VERSION = '7.0.0'
 
 /** The number of keys in a keyspace is estimated from a page of this size. */
@@ -35,8 +32,8 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
       if (!node.coordinator.shared.view?.map.keyspaces?.length) {
         return new Verbatim(infoText(all, names))
       }
-      // Nodes report only the sum of all keyspaces. Client libraries send a bare INFO for each
-      // connection, so that asks no other node.
+      // Nodes report only the total of all keyspaces, so counting by keyspace takes scans. A bare
+      // INFO skips them, because client libraries send one for each connection.
       const isAsked = names.some((name) => /^(keyspace|all|everything)$/i.test(name.toString()))
       const Keyspace = isAsked ? await keysByKeyspace(session) : {}
       return new Verbatim(infoText({ ...all, Keyspace }, names))
@@ -44,7 +41,7 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
   },
 ]
 
-/** What client libraries ask for when they connect. Nothing here depends on keys or requests. */
+/** Returns the fields for users without the privilege 'metrics': what client libraries need. */
 function withoutMetrics(all: Readonly<Record<string, Fields>>): Readonly<Record<string, Fields>> {
   return {
     Server: all.Server!,
@@ -143,7 +140,7 @@ function datacenterFields({ datacenters = [] }: NodeStatus): Fields {
   )
 }
 
-/** Clients that know several nodes send writes to the master. A replica tells them where it is. */
+/** Clients send writes to a "master". A read-only node poses as a replica of a writable node. */
 function replicationFields({ members, nodeId }: NodeStatus, isReadOnly: boolean): Fields {
   if (!isReadOnly) return { role: 'master', connected_slaves: 0 }
   const writer = members.find(({ id, state, readOnly }) => {
@@ -156,7 +153,7 @@ function replicationFields({ members, nodeId }: NodeStatus, isReadOnly: boolean)
       master_host: writer.address.slice(0, portAt).replace(/^\[|\]$/g, ''),
       master_port: writer.address.slice(portAt + 1),
     }),
-    // This node's answers do not depend on its connection to that one.
+    // Always 'up': this node's answers do not depend on its link to that member.
     master_link_status: 'up',
     slave_read_only: 1,
     connected_slaves: 0,
@@ -178,7 +175,7 @@ function keysField(keys: number): string {
   return `keys=${keys},expires=0,avg_ttl=0`
 }
 
-/** Has a field for each keyspace that has keys, and whose replicas answer. */
+/** Estimates the keys of each keyspace. Omits keyspaces that are empty or do not answer. */
 async function keysByKeyspace({ gateway }: RespSession): Promise<Fields> {
   const { node, deadlineMs } = gateway
   const { partitionCount } = node.view.table
@@ -198,7 +195,7 @@ async function keysByKeyspace({ gateway }: RespSession): Promise<Fields> {
       node.access.own,
     )
     const { cells, next } = page as PackedScanPage
-    // The page ends somewhere within its last partition.
+    // The page ends somewhere within its last partition, so count half of that partition.
     const share = next === undefined ? 1 : (next.partition - partition + 0.5) / partitionCount
     const keys = Math.round(unpackCells(cells).length / share)
     return keys === 0 ? [] : [[`db${number}`, keysField(keys)]]

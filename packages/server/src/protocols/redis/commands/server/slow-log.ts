@@ -5,7 +5,7 @@ import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommands } from '../../subcommands'
 
-/** The default in Redis. */
+/** How many entries SLOWLOG GET returns by default, as in Redis. */
 const SHOWN = 10n
 
 const SUBCOMMANDS: Subcommands = {

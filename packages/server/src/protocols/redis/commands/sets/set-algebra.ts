@@ -47,8 +47,8 @@ function parseSources([countText, ...rest]: readonly Buffer[]) {
 }
 
 /**
- * Defines two commands: one returns a combination of sets, and reads each of them separately. The
- * other one stores it, atomically.
+ * Defines a pair of commands, such as SUNION and SUNIONSTORE. The first reads each set separately
+ * and returns the result. The second stores the result atomically.
  */
 function combining(name: Combination, summary: string): readonly CommandSpec[] {
   return [

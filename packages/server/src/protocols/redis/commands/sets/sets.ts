@@ -118,7 +118,7 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
       (_session, [source, destination, member]) =>
       (keys) => {
         if (keys.find(source!) === undefined) return 0
-        // If one of them is not a set, this throws before anything is changed.
+        // Throws, before anything has changed, if the destination is not a set.
         keys.update(destination!, COUNTING)
         if (source!.equals(destination!)) return keys.update(source!, containing(member!))
         if (keys.update(source!, removing([member!])) === 0) return 0

@@ -11,7 +11,7 @@ import { changing, dataOf, inBothForms, largeOf } from '../../key-command'
 import type { Reply } from '../../protocol/reply'
 
 /**
- * Opens a sorted set in either form, for reading. A missing key has no members.
+ * Opens a small or large sorted set for reading. A missing key has no members.
  * @throws ReplyError WRONGTYPE
  */
 export function sortedSetIn(found: FoundValue | undefined): SortedMembers {
@@ -19,12 +19,12 @@ export function sortedSetIn(found: FoundValue | undefined): SortedMembers {
   return large === undefined ? sortedMembersOf(dataOf(found)) : new LargeSortedSet(large)
 }
 
-/** Like `reading`, for a sorted set in either form. */
+/** Returns an operation that reads a sorted set, whether small or large. */
 export function readingSorted(read: (set: SortedMembers) => Reply): KeyOperation<Reply> {
   return (found) => ({ reply: read(sortedSetIn(found)) })
 }
 
-/** Like `changing`, for a sorted set in either form. */
+/** Returns an operation that changes a sorted set, whether small or large. */
 export function changingSorted<Result>(
   change: (present: Present) => Change<Result>,
   replyOf: (result: Result) => Reply,

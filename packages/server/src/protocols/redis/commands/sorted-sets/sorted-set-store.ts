@@ -4,10 +4,10 @@ import { HEADER_KIND } from '@cassiopeia/protocol'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import type { StoreRequest } from '../common/storing-command'
 
-/** One transaction stores the members of at most this many pages from large sources. */
+/** A result from large sources is stored in one transaction only up to this many pages. */
 const TRANSACTION_PAGES_MAX = 4
 
-/** The whole result is found for the first page, so the cursor carries it. */
+/** The whole result is computed for the first page, and the cursor carries it to later pages. */
 interface Cursor {
   readonly members: readonly ScoredMember[]
   readonly from: number

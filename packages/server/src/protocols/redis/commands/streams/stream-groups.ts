@@ -42,7 +42,7 @@ const GROUP = argument('group')
 const CONSUMER = argument('consumer')
 const ENTRIES_READ = optional(argument('entries-read', 'integer', 'ENTRIESREAD'))
 const JUST_ID = optional(word('JUSTID'))
-/** The default of XAUTOCLAIM for the number of entries. */
+/** The default COUNT of XAUTOCLAIM. */
 const CLAIMED = 100
 const NO_COUNT = 'COUNT must be > 0'
 /** Redis refuses larger counts because it could not allocate memory for them. */

@@ -21,14 +21,14 @@ import type { Reply } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { readingStream } from './stream-operations'
 
-/** The default of XINFO STREAM FULL for the number of entries, and of pending ones. */
+/** How many entries, and how many pending entries, XINFO STREAM FULL shows by default. */
 const SHOWN = 10
 /**
  * Redis stores this many entries in one node of its radix tree. There is no such tree here, but
  * tools expect its figures.
  */
 const NODE_ENTRIES = 100
-/** FULL shows a pending entry for its group and for its consumer, with this many items in all. */
+/** FULL lists a pending entry under its group and its consumer, with this many items in all. */
 const PENDING_ITEMS = 7
 
 const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
@@ -73,7 +73,6 @@ export const STREAM_INFO_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-/** The operation of XINFO GROUPS. */
 export function describingGroups(): KeyOperation<Reply> {
   return describing((stream) => {
     const facts = factsOf(stream)

@@ -18,7 +18,7 @@ import {
 import type { Reply } from '../../protocol/reply'
 
 /**
- * Returns a key's stream in either form.
+ * Returns a key's stream, whether small or large.
  * @throws ReplyError WRONGTYPE, now or when the stream is used.
  */
 export function streamOf(found: FoundValue | undefined): StreamValue {
@@ -27,8 +27,8 @@ export function streamOf(found: FoundValue | undefined): StreamValue {
 }
 
 /**
- * Defines a command on one stream. As in Redis, only those with the flag 'denyoom' are refused
- * above the quota. The others drain the stream, although their bookkeeping may make it larger.
+ * Defines a command on one stream. As in Redis, only commands with the flag 'denyoom' are refused
+ * above the quota. The other writes help to empty the stream, even if their bookkeeping grows it.
  */
 export function streamCommand(spec: Omit<KeyCommandSpec, 'group'>): CommandSpec {
   const { flags } = spec

@@ -53,10 +53,7 @@ import { changingStream, streamOf } from './stream-operations'
 
 const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
 const STREAMS = { ...block('streams', many(KEY), many(ID)), token: 'STREAMS' }
-/**
- * As in Redis, a client that has waited gets at most this many entries. Otherwise a wrong id could
- * return a whole stream.
- */
+/** The default COUNT after a wait, as in Redis. Else a wrong id could return a whole stream. */
 const COUNT_AFTER_WAITING = 1000
 
 const NO_DOLLAR =
@@ -123,7 +120,7 @@ const XREAD: CommandSpec = {
         if (attempt > 0 && !(await seemsToHold(session, key, level, has))) continue
         const read = (borrowed: FoundValue | undefined) => {
           const [, entries] = entriesAfter(key, streamOf(borrowed), from[i]!, countMax)[0] ?? []
-          // Elements stay valid, so the writer can take its time.
+          // A large stream's elements stay valid, so the writer can encode a long reply later.
           const isLater = size === undefined && borrowed?.kind === HEADER_KIND && isLong(entries)
           return entries === undefined || isLater
             ? entries
@@ -174,12 +171,13 @@ export const STREAM_READ_COMMANDS: readonly CommandSpec[] = [XREAD, XREADGROUP]
 type Found = readonly [Buffer, Reply]
 
 /**
- * Returns the indexes of XREAD's streams, those with `$` last.
+ * Returns the order in which XREAD first reads its streams: those with the id `$` come last.
  *
- * `$` stands for the last ids of all streams at one moment, but each is read separately. So the
- * first attempt reads them again. If it finds nothing, they all were the last ids between the two
- * reads. If it finds a new entry, the command begins just before that entry and is served by it.
- * It must then report no further stream with `$`: there a later entry may have counted as old.
+ * `$` must mean the last ids of all streams at one moment, but each last id is read separately. So
+ * the first attempt reads these streams again. If it finds nothing new, all the ids were current at
+ * a moment between the two reads. If it finds a new entry, the command counts as begun just before
+ * that entry, and returns it. It must then report no further stream with `$`, because an entry
+ * added there after that moment may have been taken for old.
  */
 function orderOfFirstReads(ids: readonly Buffer[]): readonly number[] {
   const all = [...ids.keys()]
@@ -259,7 +257,7 @@ function deliver(
   return changeKey(session, key, forwarder, here)
 }
 
-/** Passes on an XREADGROUP that has waited. The other node knows nothing of the wait. */
+/** Forwards an XREADGROUP that has waited. The receiver cannot know that, so COUNT is added. */
 function forwarderAfterWait(
   session: RespSession,
   { count, keys }: GroupRequest,
@@ -296,10 +294,7 @@ function deliverOperation(
   }
 }
 
-/**
- * Returns the operation that delivers entries of one stream. Its reply is undefined if there are no
- * new ones.
- */
+/** Returns the operation that delivers a stream's entries. If none is new, it has no reply. */
 function readGroupOperation(
   { group, consumer, count, noAck }: GroupRequest,
   key: Buffer,

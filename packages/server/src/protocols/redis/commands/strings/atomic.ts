@@ -16,11 +16,11 @@ import { NodeRefusal, type Reply } from '../../protocol/reply'
 
 const INTEGER_MAX = 2n ** 63n - 1n
 const INTEGER_MIN = -(2n ** 63n)
-/** Redis refuses a longer string too, so that error is the command's own. */
+/** Redis' own limit. Exceeding it is a command error; exceeding the node's limit is a refusal. */
 const REDIS_TEXT_BYTES_MAX = 512 * 1024 * 1024
 const TOO_LONG = 'string exceeds maximum allowed size (proto-max-bulk-len)'
 
-/** Commands that change an existing text or number. */
+/** Commands that change a string or number depending on its current value. */
 export const ATOMIC_COMMANDS: readonly CommandSpec[] = [
   keyCommand({
     name: 'setnx',
@@ -156,7 +156,7 @@ function setRange(offset: Buffer, value: Buffer, valueBytesMax: number): KeyOper
   }
 }
 
-/** A number that an SDK has stored stays a number. Any other one is stored as text. */
+/** A value that an SDK stored as a number stays a number. All others are stored as text. */
 function numberValue(number: bigint, kind?: ValueKind, expiryMs = DEFAULT_EXPIRY): StoredValue {
   if (kind !== ValueKind.messagePack) {
     const digits = String(number)

@@ -23,7 +23,7 @@ import type { Reply } from '../../protocol/reply'
 
 const command = keyCommandsOf('string')
 
-/** The largest number of bits that a text can have in Redis. */
+/** The largest number of bits that a string can have in Redis. */
 const BITS_MAX = 2 ** 32
 const NOTHING = Buffer.alloc(0)
 const OFFSET = argument('offset', 'integer')
@@ -168,7 +168,7 @@ export const BITMAP_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-/** Changes a text, after extending it so that it contains `bitsMin` bits. The expiry time stays. */
+/** Changes a string, after padding it with zeros to `bitsMin` bits. Keeps the expiry time. */
 function changing(
   bitsMin: number,
   valueBytesMax: number,
@@ -198,7 +198,7 @@ function isOperation(name: string): name is bits.BitOperation {
   return OPERATIONS.has(name)
 }
 
-/** @param width The size of the numbers that `#` counts. */
+/** @param width For BITFIELD: the field's size in bits. The offset `#n` means n * width. */
 function parseOffset(text: Buffer, width?: number): number {
   const message = 'bit offset is not an integer or out of range'
   const isCounted = width !== undefined && text[0] === '#'.charCodeAt(0)

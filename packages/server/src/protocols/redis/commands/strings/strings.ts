@@ -26,9 +26,8 @@ const TIMES = [
   argument('unix-time-milliseconds', 'unix-time', 'PXAT'),
 ]
 /**
- * Most GETs, SETs, SETEXs and MSETs do not reach these commands: `KeyRequests` answers them
- * directly from the bytes of the request. These handle the rest: requests with conditions, and keys
- * and values that must be refused.
+ * Most GETs, SETs, SETEXs and MSETs take the fast path, `KeyRequests`, and never get here. The
+ * commands here handle the rest, such as conditional writes and requests that must be refused.
  */
 export const STRING_COMMANDS: readonly CommandSpec[] = [
   keyCommand({
@@ -217,10 +216,7 @@ function pairsOf(args: readonly Buffer[], command: string): readonly (readonly [
   return args.flatMap((key, i) => (i % 2 === 0 ? [[key, args[i + 1]!] as const] : []))
 }
 
-/**
- * Defines a command that is executed as a plain write if its options do not depend on the present
- * value.
- */
+/** Defines a command that runs as a blind write unless its options depend on the old value. */
 function withPlainWrite(spec: KeyCommandSpec): CommandSpec {
   const command = keyCommand({ ...spec, mayRace: true, mayBeIdle: true })
   return {
@@ -253,10 +249,7 @@ function range(name: string, since: string, summary: string): CommandSpec {
   })
 }
 
-/**
- * @param to The index of the last byte. As in Redis, an end before the beginning of the text means
- *   its first byte.
- */
+/** @param to The last byte's index. As in Redis, an index before the start counts as 0. */
 function partOf(text: Buffer, from: bigint, to: bigint): Buffer {
   if (from < 0n && to < 0n && from > to) return text.subarray(0, 0)
   const length = BigInt(text.length)
