@@ -11,7 +11,7 @@ import {
 } from '../../../packages/server/src/services/keys/forwarded-transactions'
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
-const HOME = ['packages/server/test/replication/paxos/home']
+const HOME = ['packages/server/test/replication/paxos/home/home']
 const WIDE_HOME = ['packages/server/test/replication/paxos/home/wide-home']
 const TURNS = ['packages/server/test/replication/paxos/proposer/contended-key-locks']
 
