@@ -177,6 +177,17 @@ describe('sql: the view', () => {
       { bytesMax: 2 ** 20 },
     ))
 
+  test('sql: existing keys as a table: digits in a text stay text, and a cast gives the number', () =>
+    inWorld(async (world) => {
+      world.store.set('count/a', '3')
+      world.store.set('count/b', 4)
+      const sql = "SELECT value, CAST(value ->> '$' AS INTEGER) FROM counts ORDER BY key"
+      expect((await world.sql.query({ sql, tables: { counts: 'count/' } })).rows).toEqual([
+        ['"3"', 3],
+        ['4', 4],
+      ])
+    }))
+
   test('sql: existing keys as a table: fields are columns; it follows the keys', () =>
     inWorld(async (world) => {
       world.store.set('user/1', { name: 'Ada', "it's": 1, key: 'x', tags: ['a'], 'a"b': 1 })

@@ -250,8 +250,10 @@ export interface RepairPeer {
   promises(call: RepairPromises): Promise<RepairPromised>
   /** Makes the node promise the same ballots. They are durable when it answers. */
   promise(call: RepairPromise): Promise<void>
-  /** The root hashes of the partitions' current cells, without a cutoff. */
-  /** Only releases up to 0.4.0 ask for sums. */
+  /**
+   * The root hashes of the partitions' current cells, without a cutoff. Only releases up to 0.4.0
+   * ask for sums.
+   */
   sums(call: RepairSums): Promise<RepairSummed>
 }
 
