@@ -200,6 +200,21 @@ describe('guards', () => {
       expect(wait).toHaveBeenCalledTimes(0)
     }))
 
+  test('guards: reads of collections on a busy node: they hold no memory while they wait', () =>
+    withCallers({ steps: [makeBusy] }, async ({ cluster, wire }) => {
+      const { coordinator, transport } = cluster.node(0).context
+      const params = { key: Buffer.from('hash'), level: 'QUORUM', name: 'hlen', args: [] }
+      const ids = Array.from({ length: 32 }, (_, i) => i + 1)
+      for (const id of ids) wire.call(id, 'collection-read', params)
+      await cluster.advance(50)
+      expect([coordinator.gate.waiting, transport.outputBudget.bytes]).toEqual([ids.length, 0])
+      // The connection is still read, so that a client can renew its leases.
+      wire.call(99, 'whoami')
+      expect(await wire.answer(99, 100)).toMatch(/^result/)
+      Object.assign(coordinator.gate, { inProgress: () => 0 })
+      for (const id of ids) expect(await wire.answer(id)).toMatch(/^result/)
+    }))
+
   test('guards: quota, also where requests are forwarded: no key gets a value', () =>
     withCallers({ nodes: 3, steps: [exceedQuota] }, async (callers) => {
       const { outcomes } = await send(callers, GROWING)

@@ -525,7 +525,8 @@ export class ClientSession implements LinkOwner, Requester {
     }
   }
 
-  private async serveCall(id: number, body: Buffer): Promise<void> {
+  /** @param isAdmitted Whether the call has passed `admitCall`, and was then postponed. */
+  private async serveCall(id: number, body: Buffer, isAdmitted = false): Promise<void> {
     const { link } = this
     let takenBytes = 0
     try {
@@ -538,23 +539,30 @@ export class ClientSession implements LinkOwner, Requester {
       }
       const { method, params, epoch } = decodeCall(body)
       link.traces?.onCall(id, method, params)
-      // A page's size is unknown until it is read.
-      const isScan = method === 'scan' || method === 'scan-by-key'
-      const bytes = isScan || PAGE_METHODS.has(method) ? PAGE_BYTES_MAX : 0
-      if (bytes > 0 && !link.hasBudgetFor(bytes)) {
-        this.postpone({ id, bytes, serve: () => this.serveCall(id, body) })
-        return
-      }
       if (body.length > SMALL_CALL_BYTES) takenBytes = this.takeFor(params, body)
-      link.heldBytes += bytes
       const deadlineMs = this.deadlineOf(body, Call.deadline)
       if (method === 'touch' && this.node.settings.readOnly) await this.untilPeersDiscovered()
-      let result = this.callInTurn(method, params, deadlineMs, epoch).finally(() => {
-        link.heldBytes -= bytes
-      })
-      if (isScan && !this.knowsDataTypes) result = result.then(withKnownKinds)
-      if (method === 'serial' && !this.knowsOmitted) result = result.then(withWholeValue)
-      await answerCall(link, id, method, result)
+      const admission = isAdmitted ? undefined : this.admitCall(method, params, deadlineMs)
+      const refusal = admission instanceof Promise ? await admission : admission
+      // A page's size is unknown until it is read. Its memory is taken only after the wait, or a
+      // queue of calls would hold the memory that all other answers need.
+      const isScan = method === 'scan' || method === 'scan-by-key'
+      const bytes = isScan || PAGE_METHODS.has(method) ? PAGE_BYTES_MAX : 0
+      if (refusal !== undefined) this.refuseWith(id, refusal)
+      else if (bytes > 0 && !link.hasBudgetFor(bytes)) {
+        this.account.give(takenBytes)
+        this.postpone({ id, bytes, serve: () => this.serveCall(id, body, true) })
+        return
+      } else {
+        link.heldBytes += bytes
+        const called = this.node.call(method, params, deadlineMs, this.login, epoch || undefined)
+        let result = called.finally(() => {
+          link.heldBytes -= bytes
+        })
+        if (isScan && !this.knowsDataTypes) result = result.then(withKnownKinds)
+        if (method === 'serial' && !this.knowsOmitted) result = result.then(withWholeValue)
+        await answerCall(link, id, method, result)
+      }
     } catch (error) {
       const isRefused = error instanceof CassioError && error.code === 'CASSIO_OVERLOADED'
       this.refuse(id, isRefused ? error.code : 'CASSIO_INVALID', (error as Error).message)
@@ -576,22 +584,26 @@ export class ClientSession implements LinkOwner, Requester {
     return bytes
   }
 
-  private callInTurn(
+  /**
+   * Counts a call for its user's rate, and lets the call wait at the `RequestGate` if it must.
+   * @returns the refusal, if there is one. It is a promise only if the call waits.
+   */
+  private admitCall(
     method: string,
     params: unknown,
     deadlineMs: number,
-    epoch: number | undefined,
-  ): Promise<unknown> {
+  ): CassioError | undefined | Promise<CassioError | undefined> {
     const refusal = this.login.quota?.admitRequest(this.login, !isUnrefused(method, params))
-    if (refusal !== undefined) return Promise.reject(refusal)
-    const call = () => this.node.call(method, params, deadlineMs, this.login, epoch || undefined)
-    if (this.gate.isOpen || !GATED_METHODS.has(method)) return call()
+    if (refusal !== undefined || this.gate.isOpen || !GATED_METHODS.has(method)) return refusal
     const isRepeat = (params as { isRepeat?: unknown } | null | undefined)?.isRepeat === true
-    return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(() => {
+    return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(
       // The login of a closed connection is not kept current, so its permissions may be outdated.
-      if (this.link.closed) throw new CassioError('CASSIO_CLOSED', 'the connection has closed')
-      return call()
-    })
+      () =>
+        this.link.closed
+          ? new CassioError('CASSIO_CLOSED', 'the connection has closed')
+          : undefined,
+      (error: CassioError) => error,
+    )
   }
 
   /**
