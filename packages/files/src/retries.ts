@@ -34,7 +34,7 @@ export function withRetries<Result>(
   const explain = (error: unknown): unknown => {
     const failure = areReplicasFull(error) ? diskFull(error) : error
     mayBeDone ||= failure instanceof CassioError && failure.applied === 'unknown'
-    return mayBeDone ? errorOfRepeat(failure) : failure
+    return failure
   }
   const mayRepeat = (error: unknown, attempt: number): boolean => {
     // Retry stamp errors, as each attempt gets a new stamp. A full disk would not clear in time.
@@ -43,5 +43,9 @@ export function withRetries<Result>(
     return mayPass && attempt < ATTEMPTS_MAX && isWanted()
   }
   const clock = { nowMs: () => store.wallMs(), pause: (ms: number) => store.pause(ms) }
-  return new RetryPolicy(clock, mayRepeat, RETRYING_MS_MAX).run(call, explain)
+  // Only the last error is marked. With an unknown outcome, the error of a closed client would look
+  // like that of a node that stops, and would be retried.
+  return new RetryPolicy(clock, mayRepeat, RETRYING_MS_MAX).run(call, explain).catch((error) => {
+    throw mayBeDone ? errorOfRepeat(error) : error
+  })
 }

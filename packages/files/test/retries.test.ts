@@ -26,3 +26,18 @@ test('files: an attempt may be applied, and all later ones are refused: the outc
   expect(
     after([unknown('CASSIO_TIMEOUT'), ...Array(31).fill(none('CASSIO_UNAVAILABLE'))]),
   ).rejects.toMatchObject({ code: 'CASSIO_UNAVAILABLE', applied: 'unknown' }))
+
+test('files: an attempt may be applied, and then the client is closed: no further attempt', () =>
+  expect(after([unknown('CASSIO_TIMEOUT'), none('CASSIO_CLOSED')])).rejects.toMatchObject({
+    code: 'CASSIO_CLOSED',
+    applied: 'unknown',
+  }))
+
+test.each(['CASSIO_UNAUTHORIZED', 'CASSIO_FORBIDDEN', 'CASSIO_NO_KEYSPACE'] as const)(
+  'files: an attempt may be applied, and a guard refuses the next with %s: the outcome is unknown',
+  (code) =>
+    expect(after([unknown('CASSIO_TIMEOUT'), none(code)])).rejects.toMatchObject({
+      code,
+      applied: 'unknown',
+    }),
+)

@@ -290,12 +290,12 @@ export function asUnknown<Thrown>(
 
 /**
  * Returns the error to report when a repeat has failed, and an earlier attempt may have taken
- * effect. A repeat is rejected or aborted only after checking whether that attempt took effect, so
- * such errors stand. Any other error says nothing about that attempt, and becomes 'unknown'.
+ * effect. A repeat judges the request and the key's state only after it has looked for the earlier
+ * attempt. Other errors, also those of a login or a keyspace, say nothing about that attempt.
  */
 export function errorOfRepeat<Thrown>(error: Thrown): Thrown | CassioError {
   if (!(error instanceof CassioError)) return error
-  return isRejected(error.code) || isOfKind(error.code, 'aborted') ? error : asUnknown(error)
+  return isOfKind(error.code, 'request', 'state', 'aborted') ? error : asUnknown(error)
 }
 
 /** The error as plain data, for the wire and for `--json`. */

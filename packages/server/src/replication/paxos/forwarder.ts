@@ -121,6 +121,8 @@ export class Forwarder {
       if (outcome.is === 'not-done' && error.message === MALFORMED_COMMAND) return runHere(false)
       if (!outcome.mayRunHere) throw error
       return runHere(true).catch((again) => {
+        // A lease's call checks its session before it looks for the earlier attempt.
+        if (call.method === 'lease-at-home' && outcome.is === 'unknown') throw asUnknown(again)
         throw call.isRead === true ? again : errorOfRepeat(again)
       })
     })

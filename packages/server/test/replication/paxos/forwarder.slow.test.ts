@@ -143,6 +143,19 @@ describe('forwarder: a write of a lease, from outside the home', () => {
       end()
       expect(error).toMatchObject({ code: 'CASSIO_FAILED', applied: 'unknown' })
     }, PAIR))
+
+  test('it is done, its answer is lost, and the lease is taken over: the outcome is unknown', () =>
+    withScene(async (scene, cluster) => {
+      const [west, east] = [await scene.sdk('west'), await scene.sdk('east')]
+      const lease = await cluster.run(west.lease('a', { ttlMs: 30_000 }))
+      const end = schedule('lease-at-home', [lost('CASSIO_TIMEOUT')])
+      const failed = failure(lease.set('key', 'value'))
+      await cluster.advance(250)
+      expect(await cluster.run(east.get('key'))).toBe('value')
+      await cluster.run(east.lease('a', { ttlMs: 30_000 }))
+      expect(await cluster.run(failed)).toMatchObject({ code: 'CASSIO_FENCED', applied: 'unknown' })
+      end()
+    }, PAIR))
 })
 
 test.each(['CASSIO_CLOSED', 'CASSIO_PROTOCOL'] as const)(
