@@ -155,5 +155,5 @@ test('every flag of cassio node: is a setting, or concerns the command alone', (
     .map((option) => option.long!.slice(2))
     .filter((name) => !settings.includes(name))
   const formerNames = ['max-clock-ahead-ms', 'max-value-bytes', 'output-max-bytes']
-  expect(others.sort()).toEqual(['check-config', 'config', 'json', ...formerNames])
+  expect(others.sort()).toEqual(['check-config', 'config', 'help-all', 'json', ...formerNames])
 })
