@@ -24,9 +24,11 @@ interface RequestLayout {
   readonly level?: number
   /** The size of the message's header. */
   readonly rest: number
+  /** Set if the request has a sequence number in place of an id: see `replicaId`. */
+  readonly isToReplica?: boolean
 }
 
-const TO_REPLICA = { ...ReplicaRequest, id: ReplicaRequest.sequence }
+const TO_REPLICA = { ...ReplicaRequest, id: ReplicaRequest.sequence, isToReplica: true }
 
 /** The messages that a TRACE may precede. */
 export const TRACED_REQUESTS: ReadonlyMap<number, RequestLayout> = new Map<number, RequestLayout>([
@@ -127,8 +129,7 @@ export class TracedLink implements LinkOwner, LinkTraces {
         span.attributes['cassiopeia.consistency'] = consistencyName(level)
       if (span !== spans[0]) span.link = spans[0]
     }
-    const isToReplica = type === MessageType.READ || type === MessageType.WRITE
-    const id = isToReplica ? replicaId(announcedId) : announcedId
+    const id = layout.isToReplica ? replicaId(announcedId) : announcedId
     this.open.add(this, id, spans, buffer.readDoubleBE(from + layout.deadline))
   }
 }
