@@ -18,12 +18,12 @@ export class ClientState {
   name = ''
   readonly library = new Map<string, string>()
   /** The commands since MULTI. */
-  transaction: { release(): void } | undefined
+  transaction: { readonly commandCount: number; release(): void } | undefined
   /** The keys since WATCH. */
   watched: WatchedKeys | undefined
   subscribed: Subscriptions | undefined
-  /** Whether EXEC is running commands. Then they must not block. */
-  isExecuting = false
+  /** The transaction whose commands EXEC is running one by one. They must not block. */
+  executing: { readonly commandCount: number } | undefined
   /** Whether a command such as BLPOP is waiting for other clients. */
   isBlocked = false
   /** When the client last sent something, on the node's monotonic clock. */

@@ -24,6 +24,7 @@ export interface RespSession extends ConnectedClient {
 /** The commands between MULTI and EXEC, as other commands see them. `Transaction` implements it. */
 export interface OpenMulti {
   readonly isAborted: boolean
+  readonly commandCount: number
   level: ConsistencyCode | undefined
   keyspace: ClientKeyspace
   run(session: RespSession, watched: ReadonlyMap<string, string>): Promise<Reply>

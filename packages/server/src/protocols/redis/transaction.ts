@@ -76,6 +76,8 @@ const DROPPED = new ReplyError(
 export class Transaction {
   /** Whether a command was refused when it was queued. If so, EXEC runs no command. */
   isAborted = false
+  /** How many commands were queued, including those that `abort` has dropped. */
+  commandCount = 0
   /** The level of the next command, if a queued CASSIO.CONSISTENCY has chosen one. */
   level: ConsistencyCode | undefined
   private readonly queue: Queued[] = []
@@ -105,7 +107,7 @@ export class Transaction {
     this.account.take(taken, 'split the transaction')
     this.takenBytes += taken
     const kept = this.queue.length < UNCOPIED_MAX ? args : args.map((arg) => this.copyOf(arg))
-    this.queue.push({
+    this.commandCount = this.queue.push({
       command,
       args: kept,
       permissions,
@@ -247,14 +249,7 @@ export class Transaction {
     if (replies === undefined) return NO_ARRAY
     invariant(replies.length === this.queue.length, 'each queued command has a reply')
     if (!operations.includes(undefined)) return replies
-    const [size, turn] = [
-      new ReplySizeLimit(session),
-      new TurnLimit(session.gateway.node.transport),
-    ]
-    for (const [i, queued] of this.queue.entries()) {
-      if (operations[i] === undefined) replies[i] = await replyOf(session, queued, size, turn)
-    }
-    return replies
+    return this.runRemaining(session, operations, replies)
   }
 
   /** Returns the scans that precede a command on keys. Later scans can run after the commit. */
@@ -269,15 +264,25 @@ export class Transaction {
 
   private async runEach(session: RespSession, watched: Watched): Promise<Reply> {
     if (await hasChanged(session, watched)) return NO_ARRAY
+    return this.runRemaining(session, [], [])
+  }
+
+  /** Runs the commands that have no entry in `operations` one by one, and adds their replies. */
+  private async runRemaining(
+    session: RespSession,
+    operations: readonly unknown[],
+    replies: Reply[],
+  ): Promise<Reply> {
     const size = new ReplySizeLimit(session)
     const turn = new TurnLimit(session.gateway.node.transport)
-    const replies: Reply[] = []
-    invariant(!session.isExecuting, 'a connection has one EXEC at a time')
-    session.isExecuting = true
+    invariant(session.executing === undefined, 'a connection has one EXEC at a time')
+    session.executing = this
     try {
-      for (const queued of this.queue) replies.push(await replyOf(session, queued, size, turn))
+      for (const [i, queued] of this.queue.entries()) {
+        if (operations[i] === undefined) replies[i] = await replyOf(session, queued, size, turn)
+      }
     } finally {
-      session.isExecuting = false
+      session.executing = undefined
     }
     return replies
   }

@@ -39,6 +39,41 @@ describe('resp: publish and subscribe', () => {
     })
   })
 
+  test('resp: CLIENT LIST: shows subscriptions, transactions and waits as Redis does', async () => {
+    await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+      // The lines are those of Redis 7.0 after the same commands.
+      const clients = [
+        ['SUBSCRIBE a b|PSUBSCRIBE p*', 'flags=P db=0 sub=2 psub=1 multi=-1'],
+        ['HELLO 3|SUBSCRIBE a|MULTI|GET a', 'flags=Px db=0 sub=1 psub=0 multi=1'],
+        ['SUBSCRIBE a|UNSUBSCRIBE', 'flags=N db=0 sub=0 psub=0 multi=-1'],
+        ['MULTI', 'flags=x db=0 sub=0 psub=0 multi=0'],
+        ['MULTI|SET a 1|GET a', 'flags=x db=0 sub=0 psub=0 multi=2'],
+        ['MULTI|GET a|FOO|GET a', 'flags=x db=0 sub=0 psub=0 multi=1'],
+        ['BLPOP q 0', 'flags=b db=0 sub=0 psub=0 multi=-1'],
+      ] as const
+      for (const [commands] of clients) {
+        const client = await RespClient.dial(cluster)
+        client.write(`${commands.replaceAll('|', '\r\n')}\r\n`)
+      }
+      const asker = await RespClient.dial(cluster)
+      await cluster.advance(100)
+      const ask = (...words: string[]) => cluster.run(asker.ask(...words))
+      const states = async (...words: string[]) =>
+        String(await ask(...words)).match(/flags=.*? multi=\S+/g)
+      const all = [...clients.map(([, line]) => line), 'flags=N db=0 sub=0 psub=0 multi=-1']
+      expect(await states('CLIENT', 'LIST')).toEqual(all)
+      expect(await states('CLIENT', 'LIST', 'TYPE', 'pubsub')).toEqual(all.slice(0, 2))
+      expect(await states('CLIENT', 'LIST', 'TYPE', 'normal')).toEqual(all.slice(2))
+      expect(await states('CLIENT', 'LIST', 'TYPE', 'master')).toBeNull()
+      // EXEC runs commands without keys in one way, and those after a commit in another.
+      for (const first of ['ECHO', 'INCR']) {
+        for (const words of [['MULTI'], [first, 'n'], ['CLIENT', 'INFO']]) await ask(...words)
+        expect(await states('EXEC')).toEqual(['flags=x db=0 sub=0 psub=0 multi=2'])
+        expect(await states('CLIENT', 'INFO')).toEqual(all.slice(-1))
+      }
+    })
+  })
+
   test('resp: a message comes while SUBSCRIBE waits for other nodes: it follows the confirmation', async () => {
     await withCluster({ nodes: 3, seed: 3 }, async (cluster) => {
       const subscriber = await RespClient.dial(cluster, 0)

@@ -230,7 +230,7 @@ async function takeFrom(
   if (taken === null) return undefined
   if (!isGone()) {
     const answer = [withoutKeyspace(key), ...taken]
-    if (!session.isInputEnded || session.isExecuting) return answer
+    if (!session.isInputEnded || session.executing) return answer
     const rest = await beginAnswer(session, answer)
     if (rest !== undefined) return rest
   }
@@ -330,13 +330,13 @@ export async function waitUntil(
   const { node, waiters } = session.gateway
   const untilMs = node.nowMs() + timeoutMs
   // A blocking command is the only one in progress, so `order.bytes` is its size.
-  const bytes = session.isExecuting ? 0 : 2 * session.writer.order.bytes + keys.length * KEY_BYTES
+  const bytes = session.executing ? 0 : 2 * session.writer.order.bytes + keys.length * KEY_BYTES
   session.account.take(bytes, 'wait for fewer keys')
   const waiter = waiters.add(keys)
   let checked = session.login.permissions
   try {
     const first = await find(0, session.level)
-    if (first !== undefined || session.isExecuting) return first ?? NO_ARRAY
+    if (first !== undefined || session.executing) return first ?? NO_ARRAY
     session.isBlocked = true
     waiters.clients += 1
     // Lets the connection take this command's bytes off the input budget.

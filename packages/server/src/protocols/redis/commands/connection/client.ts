@@ -8,7 +8,7 @@ import { runSubcommand, type Subcommands } from '../../subcommands'
 
 const NAME_BYTES_MAX = 256
 const DETAILS = ['lib-name', 'lib-ver']
-/** The types of clients that Redis distinguishes. All clients here count as 'normal'. */
+/** The types of clients that Redis distinguishes. Only 'normal' and 'pubsub' occur here. */
 const TYPES = ['normal', 'master', 'slave', 'replica', 'pubsub']
 
 const SUBCOMMANDS: Subcommands = {
@@ -94,7 +94,9 @@ function list(session: RespSession, [filter, ...values]: Buffer[]): Reply {
   if (by === 'type' && values.length === 1) {
     const type = values[0]!.toString('latin1').toLowerCase()
     if (!TYPES.includes(type)) throw refusal(`Unknown client type '${shown(values[0]!)}'`)
-    return lines(session, type === 'normal' ? sessions : [])
+    const isOfType = (each: ConnectedClient) =>
+      type === (each.subscriptions > 0 ? 'pubsub' : 'normal')
+    return lines(session, sessions.filter(isOfType))
   }
   if (by !== 'id' || values.length === 0) throw syntaxError()
   const ids = values.map((value) => parseInteger(value, 'Invalid client ID'))
@@ -113,6 +115,8 @@ function lines({ gateway }: RespSession, sessions: readonly ConnectedClient[]): 
 function describe(gateway: RespGateway, session: ConnectedClient): string {
   const { id, remote, name, library, version, startedMs, receivedMs, lastCommand } = session
   const nowMs = gateway.node.nowMs()
+  const multi = session.transaction ?? session.executing
+  const flags = [session.subscriptions > 0 && 'P', multi && 'x', session.isBlocked && 'b']
   const fields = {
     id,
     addr: remote,
@@ -120,11 +124,11 @@ function describe(gateway: RespGateway, session: ConnectedClient): string {
     name,
     age: Math.floor((nowMs - startedMs) / 1000),
     idle: Math.floor((nowMs - receivedMs) / 1000),
-    flags: 'N',
+    flags: flags.filter(Boolean).join('') || 'N',
     db: session.keyspace.number,
-    sub: 0,
-    psub: 0,
-    multi: -1,
+    sub: session.subscribed?.channels.size ?? 0,
+    psub: session.subscribed?.patterns.size ?? 0,
+    multi: multi?.commandCount ?? -1,
     omem: session.outputBytes,
     cmd: lastCommand,
     user: session.login.user,
