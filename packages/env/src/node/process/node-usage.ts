@@ -1,15 +1,13 @@
 import { performance } from 'node:perf_hooks'
 import type { DiskPace } from '../../ports/disk-pace'
 import type { MemoryLimit, Usage } from '../../ports/usage'
+import { addressBits } from '../platform'
 import { diskPace } from '../threads/thread-pool'
 import { findMemoryLimit } from './control-groups'
 import { thisProcess } from './dedicated-process'
 
-/** Architectures with 32-bit addresses, as Node.js names them. All others have 64 bits. */
-const NARROW: readonly string[] = ['arm', 'ia32', 'mips', 'mipsel']
-
 export class NodeUsage implements Usage {
-  readonly archBits = NARROW.includes(process.arch) ? 32 : 64
+  readonly archBits: 32 | 64 = addressBits()
   readonly diskPace: DiskPace = diskPace
 
   processorMs(): { user: number; system: number } {

@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks'
 import { DiskPace } from '../../ports/disk-pace'
 import { ThreadShare } from '../../thread-share'
-import { IS_WINDOWS } from '../platform'
+import { addressBits, IS_WINDOWS } from '../platform'
 import { findThreadsLeft, type ReadText, readText } from '../process/control-groups'
 
 /**
@@ -20,7 +20,7 @@ const ALLOWED_SHARE = 1 / 4
 export function enlargeThreadPool(): void {
   // On Windows, libuv does not see changes of the environment.
   if (IS_WINDOWS) return
-  process.env.UV_THREADPOOL_SIZE ||= String(nodeThreads(readText, process.arch.includes('64')))
+  process.env.UV_THREADPOOL_SIZE ||= String(nodeThreads(readText, addressBits() === 64))
 }
 
 /** How many threads a node's pool can have within the limits of this process. */

@@ -60,3 +60,16 @@ test('thread pool: four threads, and reads that hang: one stays free, and jobs t
   expect((await outcomes).map(({ status }) => status)).toEqual(Array(10).fill('rejected'))
   await Promise.all([closed, ofJob.close()])
 })
+
+test('thread pool: s390x has 64 bits: it gets as many threads as x64', () => {
+  const sizeOn = (value: string) => {
+    Object.defineProperty(process, 'arch', { value })
+    delete process.env.UV_THREADPOOL_SIZE
+    enlargeThreadPool()
+    return process.env.UV_THREADPOOL_SIZE
+  }
+  const { arch } = process
+  const sizes = [sizeOn('s390x'), sizeOn('x64')]
+  Object.defineProperty(process, 'arch', { value: arch })
+  expect(sizes[0]).toBe(sizes[1])
+})
