@@ -53,7 +53,7 @@ export interface StoreOptions {
   readonly segmentBytes?: number | undefined
   /**
    * Bytes of writes that are not acknowledged yet; further writes are refused. 1 KiB to 1 GiB;
-   * default 16 MiB, but at most a 16th of `memoryBytesMax`.
+   * default 16 MiB. It is capped at a 16th of `memoryBytesMax`, or at 1 MiB if that is more.
    */
   readonly pendingBytesMax?: number | undefined
   /**
@@ -202,7 +202,7 @@ export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({
     16 * MIB,
     KIB,
     GIB,
-    'Bytes of writes that are not acknowledged yet; at most a 16th of memoryBytesMax.',
+    'Bytes of writes that are not acknowledged yet; at most a 16th of memoryBytesMax, or 1 MiB if that is more.',
   ),
   inlineWriteBytesMax: integer(
     0,

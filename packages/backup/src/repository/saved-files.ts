@@ -45,19 +45,19 @@ export function segmentBytesOf({ chunkBytes }: FileContent): number {
 
 /** Binds a segment to its file's hash, because a client may choose an upload id and reuse it. */
 export function segmentObject(
-  cluster: string,
+  line: string,
   { upload, sha256, chunkBytes }: FileContent,
   number: number,
   copy: string,
 ): WholeObject {
-  const name = segmentName(cluster, { upload, number, copy })
+  const name = segmentName(line, { upload, number, copy })
   return { name, context: `\n${sha256}\n${chunkBytes}` }
 }
 
 /** The objects of a file in their order, each with its size. */
-export function segmentsOf(cluster: string, file: SavedFile): (WholeObject & { bytes: number })[] {
+export function segmentsOf(line: string, file: SavedFile): (WholeObject & { bytes: number })[] {
   return file.segments.map(([copy, bytes], number) => ({
-    ...segmentObject(cluster, file, number, copy),
+    ...segmentObject(line, file, number, copy),
     bytes,
   }))
 }
@@ -65,10 +65,10 @@ export function segmentsOf(cluster: string, file: SavedFile): (WholeObject & { b
 /** @throws CassioError CASSIO_CORRUPT. */
 export async function* readChunks(
   repository: Repository,
-  cluster: string,
+  line: string,
   file: SavedFile,
 ): AsyncGenerator<Buffer, void> {
-  for (const segment of segmentsOf(cluster, file)) {
+  for (const segment of segmentsOf(line, file)) {
     const bytes = await repository.readObject(segment)
     for (let at = 0; at < bytes.length; at += file.chunkBytes) {
       yield bytes.subarray(at, at + file.chunkBytes)

@@ -35,7 +35,7 @@ export class FileCopier {
     private readonly repository: Repository,
     private readonly cluster: Pick<LiveCluster, 'readFile'>,
     private readonly pinned: PinnedFiles,
-    private readonly clusterId: string,
+    private readonly line: string,
     /** Returns the segments of an upload that the repository has. */
     private readonly segmentsOf: (upload: string) => Promise<Sizes>,
     /** Called with the size of each part of a file that is now in the repository. */
@@ -79,7 +79,7 @@ export class FileCopier {
   ): Promise<Segment | undefined> {
     for (const segment of copies) {
       try {
-        await this.repository.readObject(segmentObject(this.clusterId, file, number, segment[0]))
+        await this.repository.readObject(segmentObject(this.line, file, number, segment[0]))
         return segment
       } catch (error) {
         // The copy may be archived, or encrypted with a key that the server has retired. If the
@@ -94,7 +94,7 @@ export class FileCopier {
   private async copy(file: FileContent, number: number, end: number): Promise<Segment> {
     const bytes = await this.read(file, number * segmentBytesOf(file), end)
     const copy = this.repository.random.bytes(COPY_ID_BYTES).toString('hex')
-    const object = segmentObject(this.clusterId, file, number, copy)
+    const object = segmentObject(this.line, file, number, copy)
     const sealedBytes = await this.repository.writeObject(object, bytes)
     this.copiedBytes += bytes.length
     return [copy, sealedBytes]

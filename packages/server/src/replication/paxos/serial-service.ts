@@ -260,7 +260,7 @@ export class SerialService {
     const agreed = (await this.lookUpCell(key, deadlineMs))?.cell
     if (agreed !== undefined && compareStamps(agreed, CELL_STAMP_AT, stamp, 0) >= 0) return agreed
     this.observe(stampText(stamp, 0), false)
-    this.home ??= this.openHome()
+    invariant(this.home !== undefined, 'cells leave a home only in a cluster with datacenters')
     const cell = await this.home.decideAgain(key, deadlineMs)
     if (compareStamps(cell, CELL_STAMP_AT, stamp, 0) >= 0) return cell
     // The first round used a ballot that was promised in advance, and so was below `stamp`.

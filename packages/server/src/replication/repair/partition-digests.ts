@@ -46,9 +46,6 @@ const NOTHING = Buffer.alloc(DIGEST_BYTES)
  * proof, and the time at which expiry is judged) would change the result.
  */
 export class PartitionDigests {
-  /** How many partitions were hashed, and how many cached roots were still valid. */
-  built = 0
-  reused = 0
   private readonly kept = new Map<number, Kept>()
   /**
    * The leaves of the partitions that were hashed last, oldest first. The leader of the comparison
@@ -84,7 +81,6 @@ export class PartitionDigests {
       const kept = mayReuse ? this.kept.get(partition) : undefined
       return kept === undefined || !this.isValid(kept, partition, cutoffMs, provenMs[i]!, judgedMs)
     })
-    this.reused += partitions.length - missing.length
     const damaged = new Set<number>()
     if (missing.length > 0) {
       const provenOf = new Map(partitions.map((partition, i) => [partition, provenMs[i]!]))
@@ -127,7 +123,6 @@ export class PartitionDigests {
     // After this, all cells that have arrived so far are visible, and part of the digests.
     await this.store.sync()
     const digests = await this.store.digest({ partitions, cutoffMs, judgedMs, provenMs })
-    this.built += partitions.length
     invariant(digests.length === partitions.length, 'the store hashes each partition')
     digests.forEach((digest, i) => {
       const { partition, leaves, dead, above, expiryMs, damaged } = digest
