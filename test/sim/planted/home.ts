@@ -13,7 +13,7 @@ import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const HOME = ['packages/server/test/replication/paxos/home/home']
 const WIDE_HOME = ['packages/server/test/replication/paxos/home/wide-home']
-const TURNS = ['packages/server/test/replication/paxos/proposer/contended-key-locks']
+const ADVISORY_LOCKS = ['packages/server/test/replication/paxos/proposer/contended-key-locks']
 
 /** The three rules of `paxos/home/home.ts`, each left out. */
 export const withoutRule: Readonly<Record<1 | 2 | 3, PlantedBug['plant']>> = {
@@ -53,10 +53,10 @@ export const HOME_BUGS: readonly PlantedBug[] = [
     plant: () =>
       replace(
         SerialService,
-        'electorate',
-        (electorate) =>
+        'acceptors',
+        (acceptors) =>
           function (this: SerialService, ...args: unknown[]) {
-            const found = electorate.apply(this, args)
+            const found = acceptors.apply(this, args)
             const [first, ...others] = found.replicas
             const send = (step: { cell?: Buffer; parent: string }, ...rest: unknown[]) => {
               if (step.cell !== undefined) found.onDecided?.(step.cell, step.parent)
@@ -81,15 +81,15 @@ export const HOME_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
-    name: 'a turn on contended keys is never given back',
-    suites: TURNS,
+    name: 'an advisory lock on contended keys is never given back',
+    suites: ADVISORY_LOCKS,
     tests: 'many commit',
     plant: () => replace(ContendedLockQueue, 'end', () => async () => null),
   },
   {
     rig: 'tests',
-    name: 'a turn on contended keys is kept while its transaction waits for another',
-    suites: TURNS,
+    name: 'an advisory lock on contended keys is kept while its transaction waits for another',
+    suites: ADVISORY_LOCKS,
     tests: 'declares',
     plant: () => replace(TransactionCoordinator, 'needsOtherContendedLock', () => () => false),
   },

@@ -3,10 +3,11 @@ import type { SqlPorts } from '../ports'
 import { ownKindOf } from '../unique/own-keys'
 
 /**
- * Lets the writes of one view that change the same key take turns.
+ * In-memory locks on keys, so that the writes of one view change a key one at a time.
  *
- * The end of a turn wakes only the first write that waits for each key. If all woke, each would run
- * its statements again in every turn, and n inserts with AUTOINCREMENT would cost n² runs.
+ * Unlocking a key wakes only the first write that waits for it. If all waiting writes woke, each
+ * would run its statements again after every unlock, and n inserts with AUTOINCREMENT would cost n²
+ * runs.
  */
 export class KeyWriteLocks {
   private readonly taken = new Set<string>()
@@ -25,7 +26,7 @@ export class KeyWriteLocks {
     if (names.some((name) => taken.has(name))) return undefined
     for (const name of names) taken.add(name)
     return () => {
-      for (const name of names) invariant(taken.delete(name), 'a turn ends only once')
+      for (const name of names) invariant(taken.delete(name), 'a key is unlocked only once')
       for (const name of names) this.wakeNext(name)
     }
   }
@@ -33,13 +34,14 @@ export class KeyWriteLocks {
   /**
    * Waits until no other write holds any of the keys.
    * @returns a function that wakes the next waiting write if the key is still free. Call it after
-   * the next `take`, or on giving up. Undefined if `endMs` has passed.
+   * the next `take`, or on giving up. The result is undefined if `endMs` has passed.
    */
   async untilFree(names: readonly string[], endMs: number): Promise<(() => void) | undefined> {
     let passOn = () => {}
     for (;;) {
       const busy = names.filter((name) => this.taken.has(name))
-      // Prefer the sequence: a rerun picks a new AUTOINCREMENT key, but needs the same sequence.
+      // Prefer to wait for an AUTOINCREMENT sequence: when the write runs again, it picks a new key
+      // for its row, but needs the same sequence.
       const name = busy.find((each) => ownKindOf(each) === 'sequence') ?? busy[0]
       if (name === undefined) return passOn
       passOn()

@@ -82,17 +82,17 @@ export class Writer {
     let currentMs = beganMs
     let runs = 0
     let conflicts = 0
-    let endTurn: (() => void) | undefined
+    let unlock: (() => void) | undefined
     let passOn: (() => void) | undefined
     const correct = (names: readonly string[], viewStamps: readonly (StampText | undefined)[]) =>
       this.read(names, viewStamps, corrections, () => this.leftMs(deadline, conflicts))
     try {
       for (;;) {
         const tried = await owner.whenReady({ ...request, currentMs }, (statements) => {
-          endTurn?.()
-          endTurn = undefined
+          unlock?.()
+          unlock = undefined
           const trial = dryRun(statements, request, corrections, owner)
-          endTurn = this.keyLocks.take(trial.touched.map(({ name }) => name))
+          unlock = this.keyLocks.take(trial.touched.map(({ name }) => name))
           const { view } = statements
           const names = trial.lacks?.names ?? trial.touched.map(({ name }) => name)
           const viewStamps = names.map((name) => view.lastStampOf(name))
@@ -110,7 +110,7 @@ export class Writer {
         }
         runs += 1
         if (names.length === 0) return { results, seen: formatSeen(NOTHING_SEEN), runs }
-        if (endTurn === undefined) {
+        if (unlock === undefined) {
           passOn = await this.keyLocks.untilFree(names, deadline.endMs)
           if (passOn !== undefined) continue
           throw timeoutError('it has waited for other writes of the same rows')
@@ -126,7 +126,7 @@ export class Writer {
         await correct(names, viewStamps)
       }
     } finally {
-      endTurn?.()
+      unlock?.()
       passOn?.()
     }
   }
@@ -160,7 +160,7 @@ export class Writer {
     const { store, ports } = this.owner
     invariant(
       touched.every(({ name }) => this.keyLocks.has(name)),
-      'a write commits in its turn',
+      'a write has locked the keys that it commits',
     )
     const writeId = touched.length > 1 ? ports.random.bytes(WRITE_ID_BYTES).toString('hex') : ''
     const endMs = ports.clock.monotonicMs() + timeoutMs

@@ -7,7 +7,7 @@ import type { Membership } from '../topology/membership'
 import { fieldsOf, PeerInterface } from '../topology/peer-interface'
 import { type PlanFacts, stillAnswers } from './plan/plan-input'
 
-/** One datacentre as one node sees it. */
+/** One datacenter as one node sees it. */
 export interface DatacenterObservation {
   readonly datacenter: string
   /** The addresses of its live members. */
@@ -59,8 +59,8 @@ export interface SurveyParts {
 }
 
 /**
- * Collects what the members know of the links between datacentres. A single node knows only its
- * own links: it cannot measure those between two other datacentres, and it may be the only one that
+ * Collects what the members know of the links between datacenters. A single node knows only its
+ * own links: it cannot measure those between two other datacenters, and it may be the only one that
  * is cut off.
  */
 export class DatacenterSurvey implements SurveyPeer {
@@ -148,7 +148,7 @@ export function surveyFacts(
   }
 }
 
-/** @throws CassioError CASSIO_REFUSED if any member still reaches a node of a lost datacentre. */
+/** @throws CassioError CASSIO_REFUSED if any member still reaches a node of a lost datacenter. */
 export function refuseAnswering(answers: readonly SurveyAnswer[], lost: readonly string[]): void {
   for (const name of lost) {
     const live = new Set(sightingsOf(answers, name).flatMap((each) => each.live))

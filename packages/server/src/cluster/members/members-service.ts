@@ -35,6 +35,7 @@ import { NO_BACKUPS, withBackupReport, withRestoreReport } from './backups/edit-
 import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds'
 import { DatacenterSurvey } from './datacenter-survey'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
+import { type FactSources, gatherFacts } from './gather-facts'
 import { joinedMap } from './join'
 import {
   BAD_REPORT,
@@ -45,7 +46,6 @@ import {
 } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
 import { checkDatacenter, parseRequest } from './plan/plan-input'
-import { type InquiryParts, inquire } from './plan-inquiry'
 import type { DamageWatch } from './rebalance/damaged-replicas'
 import { DamagedReplicas } from './rebalance/damaged-replicas'
 import type { RebalancerFacts } from './rebalance/node-liveness'
@@ -87,7 +87,7 @@ export interface MembersServiceParts {
   readonly damage: DamageWatch
   readonly requireNoLeftovers: LevelRaiserParts['requireNoLeftovers']
   readonly loads: MemberLoads
-  readonly keyspaceSizes: InquiryParts['keyspaceSizes']
+  readonly keyspaceSizes: FactSources['keyspaceSizes']
   readonly disk: Disk
   readonly timers: Timers
   readonly time: LoopTime
@@ -140,7 +140,7 @@ export class MembersService {
   constructor(private readonly parts: MembersServiceParts) {
     const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
     this.rebalancer = new Rebalancer({ rowsMovingMax })
-    this.damaged = new DamagedReplicas(this.rebalancer.detours)
+    this.damaged = new DamagedReplicas(this.rebalancer.exclusions)
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser(parts)
     this.recovery = new VoterRecovery({ ...parts, level: this.level })
@@ -435,12 +435,12 @@ export class MembersService {
     }
     const { action, wish: requested = {}, epoch, isRepeat = false } = params
     const isPlanned = action !== 'progress' && action !== 'cancel'
-    const inquiry = isPlanned ? await inquire(this.parts, this.survey, requested) : undefined
+    const gathered = isPlanned ? await gatherFacts(this.parts, this.survey, requested) : undefined
     const map = authority.map!
     if (action === 'progress') return { epoch: map.epoch, move: watch.progressOf(map) }
     const { planChange, cancelChange, isFulfilled } = loadPlanner()
     if (action === 'plan') {
-      const { plan } = planChange(map, requested, inquiry!.facts)
+      const { plan } = planChange(map, requested, gathered!.facts)
       return { epoch: map.epoch, plan, move: watch.progressOf(map) }
     }
     const isDone = (current: ClusterMap) =>
@@ -453,7 +453,7 @@ export class MembersService {
     const changed = await this.change((current) => {
       if (isDone(current)) return undefined
       if (action === 'cancel') return cancelChange(current, isRepeat)
-      const planned = planChange(current, requested, inquiry!.facts)
+      const planned = planChange(current, requested, gathered!.facts)
       plan = planned.plan
       return planned.change
     }, deadlineMs)
@@ -474,7 +474,7 @@ export class MembersService {
     { action, wish }: MembersParams,
     { deadlineMs }: Passed,
   ): Promise<MembersAnswer> {
-    const { facts, answers } = await inquire(this.parts, this.survey, wish!)
+    const { facts, answers } = await gatherFacts(this.parts, this.survey, wish!)
     const planned = loadPlanner().planChange(view.map, wish!, facts)
     const lost = wish!.lost!
     this.takeover.check(view, lost, answers)

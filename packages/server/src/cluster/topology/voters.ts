@@ -18,7 +18,7 @@ export function votersOf(map: ClusterMap): readonly string[] {
 
 /**
  * Chooses the voters: one for up to 2 members, three for up to 4, otherwise five. They are spread
- * over racks, and with a scheme first over datacentres (`votesByDatacenter`). Present voters are
+ * over racks, and with a scheme first over datacenters (`votesByDatacenter`). Present voters are
  * preferred, so that as few as possible change.
  *
  * @param isFit Whether a member answers, or has been silent only for a short time.

@@ -37,8 +37,8 @@ import { type PaxosTuning, paxosTuning } from './common/paxos-tuning'
 import { Forwarder } from './forwarder'
 import type { Home, HomeRequest } from './home/home'
 import { type KeyState, keyStateOf, type Task } from './operations/advance'
+import { type AcceptorSet, type AcceptorSetParts, acceptorSetOf } from './proposer/acceptor-set'
 import { awaitReplicas } from './proposer/await-replicas'
-import { type Electorate, type ElectorateParts, electorateOf } from './proposer/electorate'
 import { Hedges } from './proposer/hedges'
 import { ImmediateChanges } from './proposer/immediate-changes'
 import { SerialCoordinator, tracedRounds } from './proposer/serial-coordinator'
@@ -129,7 +129,7 @@ export class SerialService {
   private view: ClusterView | undefined
   private readonly coordinator: SerialCoordinator
   private readonly immediate: ImmediateChanges
-  private readonly electorateParts: ElectorateParts
+  private readonly acceptorSetParts: AcceptorSetParts
   private readonly contended: ContendedKeys
   private readonly sole: SoleReplica
   /** By the key's hash: 1 if the last operation on the key found nothing to change. */
@@ -157,7 +157,7 @@ export class SerialService {
     this.steps = new StepService({ replica, view: () => this.view, spreader, time })
     this.sender = new StepSender({ own: this.steps, calls, sendAsCall, timers: ports.timers, time })
     const hedges = new Hedges(ports.timers, time)
-    this.electorateParts = { sender: this.sender, hints, hedges, tuning }
+    this.acceptorSetParts = { sender: this.sender, hints, hedges, tuning }
     this.forwarder = new Forwarder({
       ...{ stamper, calls, time, ports, hasLeaders: tuning.hasLeaders },
       view: () => this.view,
@@ -183,7 +183,7 @@ export class SerialService {
     this.coordinator = new SerialCoordinator({
       isPurged: (key) => this.isPurged(key),
       headers: this.headers,
-      electorate: (partition, span) => this.electorate(partition, span),
+      acceptors: (partition, span) => this.acceptors(partition, span),
       tracing: parts.tracing,
       stamper,
       timers: ports.timers,
@@ -243,7 +243,7 @@ export class SerialService {
   }
 
   private hasLeftHome(before: ClusterView, partition: number): boolean {
-    return this.home!.isElector(before, partition) && !this.home!.isElector(this.view!, partition)
+    return this.home!.isAcceptor(before, partition) && !this.home!.isAcceptor(this.view!, partition)
   }
 
   /** Runs work that consists of atomic operations, for a client of this node: see `Home.run`. */
@@ -447,7 +447,7 @@ export class SerialService {
     this.awaiting += 1
     try {
       return await awaitReplicas(key, isNewEnough, deadlineMs, {
-        electorate: () => this.electorate(partition, undefined, wanted),
+        acceptors: () => this.acceptors(partition, undefined, wanted),
         timers: this.parts.ports.timers,
         time: this.parts.time,
         isClosed: () => this.closed,
@@ -613,7 +613,7 @@ export class SerialService {
   /** Whether enough replicas of a key are live. */
   isReachable(key: Buffer): boolean {
     try {
-      this.electorate(this.partitionOf(key))
+      this.acceptors(this.partitionOf(key))
       return true
     } catch {
       return false
@@ -626,7 +626,7 @@ export class SerialService {
     this.timer?.cancel()
     this.coordinator.close()
     this.immediate.close()
-    this.electorateParts.hedges.close()
+    this.acceptorSetParts.hedges.close()
     this.home?.close()
     this.sender.close()
     this.headers.close()
@@ -642,12 +642,12 @@ export class SerialService {
   }
 
   /** @throws CassioError CASSIO_UNAVAILABLE. */
-  private electorate(partition: number, span?: Span, level?: ConsistencyCode): Electorate {
+  private acceptors(partition: number, span?: Span, level?: ConsistencyCode): AcceptorSet {
     const view = this.view!
     const unsupported = this.findUnsupported(view)
     if (unsupported !== undefined) throw unsupportedError(unsupported)
-    const electorate = electorateOf(view, partition, this.electorateParts, this.home, level)
-    return span === undefined ? electorate : tracedRounds().tracedElectorate(span, electorate)
+    const acceptors = acceptorSetOf(view, partition, this.acceptorSetParts, this.home, level)
+    return span === undefined ? acceptors : tracedRounds().tracedAcceptorSet(span, acceptors)
   }
 
   /**

@@ -99,8 +99,8 @@ export class SoleCommit {
       results: new Map(),
       run: () => ({ next, result: undefined }),
     }
-    const fenceMs = this.options.sole.forgottenMs(found.partition, found.hash)
-    const forgotten = found.cell === undefined ? forgottenBy(fenceMs) : NEVER
+    const forgottenMs = this.options.sole.forgottenMs(found.partition, found.hash)
+    const forgotten = found.cell === undefined ? forgottenBy(forgottenMs) : NEVER
     return advance({ key, newest: found.cell, forgotten, ballot, tasks: [task], wallMs }).cell
   }
 }

@@ -277,13 +277,13 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Like `attempt`, but if keys are contended, first waits until it is this node's turn to change
-   * them: see `contended-key-locks.ts`.
+   * Like `attempt`, but if keys are contended, first waits for an advisory lock on them: see
+   * `contended-key-locks.ts`.
    */
   private async attemptWithContendedLock(batch: Batch<Job>, attempts: number): Promise<boolean> {
     const { serial, ports } = this
     const keys = keysOf(batch)
-    // A turn that comes too late for the attempt would only keep the other nodes waiting.
+    // An advisory lock that comes too late for the attempt would only keep other nodes waiting.
     const leftMs = endOf(batch) - ports.time.nowMs
     const waitMs = Math.max(leftMs / 2, leftMs - CALM_ATTEMPT_TRIPS * serial.longestTripMs)
     const lock = serial.home!.contendedLocks.ask(keys.values(), waitMs)
@@ -459,10 +459,10 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Whether the transactions have found contended keys on which this node does not have the turn
-   * (`contended-key-locks.ts`). They must then begin again, with one turn for all keys. Otherwise
-   * they would keep a turn or a lock while they wait behind another node, which may be waiting for
-   * that same turn or lock.
+   * Whether the transactions have found contended keys for which this node holds no advisory lock
+   * (`contended-key-locks.ts`). They must then begin again, with one advisory lock for all keys.
+   * Otherwise they would keep some keys while they wait behind another node, which may be waiting
+   * for those same keys.
    */
   private needsOtherContendedLock({ missing }: Run): boolean {
     return missing.some((key) => this.serial.lacksContendedLock(key))

@@ -35,7 +35,7 @@ import type { WriteSink } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../cluster/topology/row-levels'
-import { electorsOf } from '../paxos/home/home-replicas'
+import { acceptorsOf } from '../paxos/home/home-replicas'
 import type { ExpiryWatch } from './expiry-watch'
 import { rowOfKey } from './feed-scope'
 import {
@@ -362,7 +362,7 @@ export function bareCellOf(key: Buffer): Buffer {
 /** Whether this replica is outside the key's home datacenters, and so gets only decided cells. */
 function isOutsideHome(view: ClusterView, key: Buffer): boolean {
   const row = rowOfKey(view, key)
-  return seatsAmong(row, ~electorsOf(view, row)).includes(view.ownIndex)
+  return seatsAmong(row, ~acceptorsOf(view, row)).includes(view.ownIndex)
 }
 
 export function newJournalName(random: Random): string {

@@ -17,7 +17,7 @@ import { GoalRows } from '../../../src/cluster/topology/goal-rows'
  */
 export function crowdedRack(before: ClusterMap, after: ClusterMap): string | undefined {
   const goal = new GoalRows(before, before.seats)
-  // With a scheme, each datacentre has racks of its own.
+  // With a scheme, each datacenter has racks of its own.
   const rackOf = (member: ClusterMember | undefined) =>
     member && (before.scheme === undefined ? member.rack : `${member.datacenter}/${member.rack}`)
   const areNear = (a: string, b: string) =>

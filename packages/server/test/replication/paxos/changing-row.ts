@@ -56,7 +56,7 @@ export class ChangingRow {
   }
 
   /** By whom a node decides that knows this version. */
-  electorateAt(version: number): { seats: readonly number[]; quorum: ReplicaQuorum } {
+  acceptorsAt(version: number): { seats: readonly number[]; quorum: ReplicaQuorum } {
     const row = this.rowAt(version)
     return { seats: row.targets, quorum: quorumOf(row, ConsistencyLevel.QUORUM).joint }
   }

@@ -18,7 +18,7 @@ import { TurnClock } from '../../../src/base/transport/turn-clock'
 import { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
 import type { Effect, KeyState, Task } from '../../../src/replication/paxos/operations/advance'
 import { perform } from '../../../src/replication/paxos/operations/commands'
-import type { Electorate } from '../../../src/replication/paxos/proposer/electorate'
+import type { AcceptorSet } from '../../../src/replication/paxos/proposer/acceptor-set'
 import {
   type RoundResult,
   runNextRound,
@@ -170,12 +170,12 @@ test(
  */
 function incrementerOf(
   { timers, random }: Ports,
-  electorate: () => Electorate,
+  acceptors: () => AcceptorSet,
   { tag, clockMs, stepMs }: { tag: number; clockMs: number; stepMs: number },
 ) {
   let nextMs = clockMs
   const coordinator = new SerialCoordinator({
-    electorate,
+    acceptors,
     stamper: {
       stamp: (target, at) => {
         ballotOf(nextMs, tag).copy(target, at)

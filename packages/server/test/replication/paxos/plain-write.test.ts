@@ -18,7 +18,7 @@ const NOBODY = new ReplicaQuorum([{ replicas: 0, required: 2 }])
 
 test('a plain write without a majority: an earlier attempt may have applied it', async () => {
   const coordinator = new SerialCoordinator({
-    electorate: () => ({ epoch: 1, version: 1, partition: 0, replicas: [], quorum: NOBODY }),
+    acceptors: () => ({ epoch: 1, version: 1, partition: 0, replicas: [], quorum: NOBODY }),
     stamper: { stamp: () => true, refusal: () => undefined } as never,
     timers: { after: () => ({ cancel() {} }) } as never,
     random: {} as never,

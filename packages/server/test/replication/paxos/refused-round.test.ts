@@ -17,7 +17,7 @@ import {
   REMEMBERED_MAX,
   type Task,
 } from '../../../src/replication/paxos/operations/advance'
-import type { Electorate } from '../../../src/replication/paxos/proposer/electorate'
+import type { AcceptorSet } from '../../../src/replication/paxos/proposer/acceptor-set'
 import { SerialCoordinator } from '../../../src/replication/paxos/proposer/serial-coordinator'
 import { acceptorOf, type StepHandlers } from './steps/steps'
 
@@ -43,7 +43,7 @@ function coordinatorOf(quick: readonly number[]) {
   const peerOf = (replica: number): StepHandlers => ({
     prepare: async () => {
       if (replica === 0) rounds += 1
-      return rounds === 1 ? { fenceMs: 0 } : { fenceMs: 0, cell: overwritten }
+      return rounds === 1 ? { forgottenMs: 0 } : { forgottenMs: 0, cell: overwritten }
     },
     accept: async () => (rounds > 1 || quick.includes(replica) ? {} : { above: stampAt(2_000) }),
     look: async () => ({}),
@@ -52,14 +52,14 @@ function coordinatorOf(quick: readonly number[]) {
 }
 
 function coordinatorWith(peerOf: (replica: number) => StepHandlers): SerialCoordinator {
-  const electorate: Electorate = {
+  const acceptors: AcceptorSet = {
     ...{ epoch: 1, version: 1, partition: 0 },
     replicas: [0, 1, 2].map((replica) => acceptorOf(`r${replica}`, peerOf(replica))),
     quorum: new ReplicaQuorum([{ replicas: 0b111, required: 2 }]),
   }
   let nowMs = 1_500
   return new SerialCoordinator({
-    electorate: () => electorate,
+    acceptors: () => acceptors,
     isPromised: () => true,
     stamper: {
       stamp: (target: Buffer, at: number) => {
@@ -121,7 +121,7 @@ test('a round that stopping replicas refuse: it is repeated, as after lost conne
   const coordinator = coordinatorWith(() => ({
     prepare: async () => {
       prepares += 1
-      return prepares <= 3 ? Promise.reject(stopping) : { fenceMs: 0 }
+      return prepares <= 3 ? Promise.reject(stopping) : { forgottenMs: 0 }
     },
     accept: async () => ({}),
     look: async () => ({}),
@@ -132,7 +132,7 @@ test('a round that stopping replicas refuse: it is repeated, as after lost conne
 test('promised ballot: a full record, and one operation of another node: the outcome is known', async () => {
   const cells: (Buffer | undefined)[] = []
   const coordinator = coordinatorWith((replica) => ({
-    prepare: async () => ({ fenceMs: 0, ...(cells[replica] && { cell: cells[replica] }) }),
+    prepare: async () => ({ forgottenMs: 0, ...(cells[replica] && { cell: cells[replica] }) }),
     accept: async ({ cell }) => {
       const own = cells[replica]?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
       if (own !== undefined && stampText(own, 0) > stampText(cell!, CELL_STAMP_AT)) {

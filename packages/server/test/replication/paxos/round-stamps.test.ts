@@ -88,8 +88,8 @@ test("operations of one round: a repeated request for one's result: gets the sam
 
 test('a ballot above the stored one by its tag alone: is not used, as fences would be equal', async () => {
   const { cell } = round(undefined, 2_000, set('a'))
-  const peer = { prepare: async () => ({ cell, fenceMs: 0 }), accept: async () => ({}) }
-  const electorate = {
+  const peer = { prepare: async () => ({ cell, forgottenMs: 0 }), accept: async () => ({}) }
+  const acceptors = {
     ...{ epoch: 1, version: 1, partition: 0 },
     replicas: [acceptorOf('r0', peer)],
     quorum: new ReplicaQuorum([{ replicas: 1, required: 1 }]),
@@ -102,9 +102,9 @@ test('a ballot above the stored one by its tag alone: is not used, as fences wou
   const work = { tasks: () => [taskOf(set('b'), 1_900)] }
   const beside = ballotOf(2_000)
   beside[15] = 0xff
-  const refused = await runRound(KEY, electorate, beside, work, ports)
+  const refused = await runRound(KEY, acceptors, beside, work, ports)
   expect(refused).toEqual({ state: 'refused', above: [ballotOf(2_000)], causes: [] })
-  const decided = await runRound(KEY, electorate, ballotOf(2_001), work, ports)
+  const decided = await runRound(KEY, acceptors, ballotOf(2_001), work, ports)
   expect(decided.state).toBe('decided')
 })
 

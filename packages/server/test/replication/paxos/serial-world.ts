@@ -236,11 +236,11 @@ export class SerialWorld {
     return new SerialCoordinator({
       // Safety must not depend on this answer.
       isPromised: () => true,
-      electorate: (partition) => {
+      acceptors: (partition) => {
         // Most hear of a change before they are refused for it.
         if (this.row !== undefined && random.chance(0.7)) this.known[index] = this.row.version
         const version = this.known[index]!
-        const { seats, quorum } = this.row?.electorateAt(version) ?? UNCHANGED
+        const { seats, quorum } = this.row?.acceptorsAt(version) ?? UNCHANGED
         const replicas = seats.map((seat) => this.over(seat, index))
         const onMissed = (at: number, cell: Buffer) => void this.hint(seats[at]!, partition, cell)
         return { epoch: version, version, partition, replicas, quorum, onMissed }

@@ -232,7 +232,7 @@ test.each([
       cell.writeUIntBE(Math.floor(cluster.clientPorts().clock.wallMs()) - 1, CELL_STAMP_AT, 6)
       // The write reaches its replica while the others decide without it.
       const { local, serial } = partsOf(cluster, 2)
-      const refuse = () => Promise.resolve({ above: Buffer.alloc(16), fenceMs: 0 })
+      const refuse = () => Promise.resolve({ above: Buffer.alloc(16), forgottenMs: 0 })
       interceptSteps(['prepare', 'accept'], (_, serve, replica) =>
         Reflect.get(replica, 'parts').local === local ? refuse() : serve(),
       )

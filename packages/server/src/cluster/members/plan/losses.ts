@@ -24,7 +24,7 @@ export interface Losses {
 }
 
 /**
- * Finds partitions that have lost a quorum of their replicas, in the home or in another datacentre.
+ * Finds partitions that have lost a quorum of their replicas, in the home or in another datacenter.
  * An acknowledged write survives any smaller loss. Replicas of former members count as lost too
  * until their partition has moved, because `--recover` removes members without moving data.
  */

@@ -28,7 +28,7 @@ interface Moves {
   readonly held: number[]
   readonly incoming: number[]
   readonly outgoing: number[]
-  /** The part of `incoming` that comes from another datacentre. */
+  /** The part of `incoming` that comes from another datacenter. */
   readonly remote: number[]
 }
 

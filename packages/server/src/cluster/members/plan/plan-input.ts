@@ -54,8 +54,8 @@ export function usesDatacenters(map: ClusterMap, requested: MembersRequest): boo
 }
 
 /**
- * Whether a name in a list of nodes stands for a datacentre. A name such as 'dc1' may also begin an
- * id. It then means that node, unless the cluster or the request has replicas by datacentre.
+ * Whether a name in a list of nodes stands for a datacenter. A name such as 'dc1' may also begin an
+ * id. It then means that node, unless the cluster or the request has replicas by datacenter.
  */
 export function namesDatacenter(map: ClusterMap, requested: MembersRequest, name: string): boolean {
   if (!map.members.some(({ datacenter }) => datacenter === name)) return false
@@ -103,7 +103,7 @@ export interface PlanFacts {
   readonly remoteBytesPerSecondMax?: number
   /** The sizes of the keyspaces by their ids. Without them, all count as equally large. */
   readonly keyspaceBytes?: ReadonlyMap<number, number> | undefined
-  /** The usual round trip from one datacentre to another; undefined if it was not measured. */
+  /** The usual round trip from one datacenter to another; undefined if it was not measured. */
   roundTripMs?(from: string, to: string): number | undefined
   /** The time since a heartbeat came from a datacenter; undefined if no node remembers one. */
   silentMs?(datacenter: string): number | undefined
@@ -115,7 +115,7 @@ export function refuse(message: string): CassioError {
   return new CassioError('CASSIO_REFUSED', message)
 }
 
-/** The refusal to give up a datacentre that has running nodes. */
+/** The refusal to give up a datacenter that has running nodes. */
 export function stillAnswers(datacenter: string, addresses: string): CassioError {
   return refuse(
     `${datacenter} still answers, at ${addresses}: stop all its nodes first, ` +

@@ -56,7 +56,7 @@ export function plannedMembers(
     members.delete(id)
     dead.add(id)
   }
-  /** Replaces a datacentre's name by the ids of its members to which an option applies. */
+  /** Replaces a datacenter's name by the ids of its members to which an option applies. */
   const nodesIn = (names: readonly string[] = [], applies: (member: ClusterMember) => boolean) =>
     names.flatMap((name) => {
       if (!namesDatacenter(map, requested, name)) return [name]

@@ -66,7 +66,7 @@ function refuseTooMany(keyspace: Replication, present: Sharing): void {
   if (scheme === undefined) return
   const former = replicationsOf(present).find((each) => each.id === id)
   const parts = [...scheme, ...(former?.scheme ?? [])]
-  // Without a scheme, the present replicas may be in any datacentre.
+  // Without a scheme, the present replicas may be in any datacenter.
   const anywhere = former?.scheme === undefined ? (former?.replicationFactor ?? 0) : 0
   const most = (name: string) =>
     Math.max(...parts.filter(({ datacenter }) => datacenter === name).map(({ factor }) => factor))
@@ -95,7 +95,7 @@ export function refuseIdleNodes(map: ClusterMap, goal: Sharing, requested: Membe
   )
 }
 
-/** Says since when nothing has arrived from a datacentre that is given up. */
+/** Says since when nothing has arrived from a datacenter that is given up. */
 export function describeSilence(datacenter: string, facts: PlanFacts): string {
   const silentMs = facts.silentMs?.(datacenter)
   const since =
@@ -109,7 +109,7 @@ export function describeSilence(datacenter: string, facts: PlanFacts): string {
 }
 
 /**
- * @param silences From `describeSilence`, for each datacentre that is given up.
+ * @param silences From `describeSilence`, for each datacenter that is given up.
  * @throws CassioError CASSIO_REFUSED when acknowledged writes may be lost.
  */
 export function refuseLoss(map: ClusterMap, losses: Losses, silences: readonly string[]): void {

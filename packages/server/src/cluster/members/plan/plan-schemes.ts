@@ -54,7 +54,7 @@ export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Rep
 }
 
 /**
- * A scheme after `--rf` and `--home`. Only the datacentres that they name change; a factor of 0
+ * A scheme after `--rf` and `--home`. Only the datacenters that they name change; a factor of 0
  * removes one.
  *
  * @throws CassioError CASSIO_REFUSED for unknown names, and if no home would be left.
@@ -140,7 +140,7 @@ function without(lost: readonly string[], keyspace: Keyspace, first: Scheme): Sc
   return left.map((part) => ({ ...part, isHome: chosen.includes(part) }))
 }
 
-/** The scheme that has all replicas in one datacentre. */
+/** The scheme that has all replicas in one datacenter. */
 export function schemeIn(
   datacenter: string,
   { replicationFactor }: Pick<Replication, 'replicationFactor'>,
@@ -148,7 +148,7 @@ export function schemeIn(
   return [{ datacenter, factor: replicationFactor, isHome: true }]
 }
 
-/** The datacentres of the members that have data. */
+/** The datacenters of the members that have data. */
 export function holdingDatacenters(members: readonly ClusterMember[]): string[] {
   return datacentersOf(members.filter(({ phase }) => phase !== 'joined'))
 }

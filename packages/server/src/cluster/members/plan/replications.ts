@@ -43,12 +43,12 @@ export function sitesOf(target: Sharing): Site[] {
   return datacentersOf(parts)
 }
 
-/** The names of the datacentres, sorted, each once. */
+/** The names of the datacenters, sorted, each once. */
 export function datacentersOf(parts: readonly { readonly datacenter: string }[]): string[] {
   return [...new Set(parts.map(({ datacenter }) => datacenter))].sort()
 }
 
-/** The datacentre of each present and former member; empty if the map has not recorded it. */
+/** The datacenter of each present and former member; empty if the map has not recorded it. */
 export function datacentersBySeat({ seats, members, removed }: ClusterMap): string[] {
   const names = new Map([...members, ...removed].map(({ id, datacenter }) => [id, datacenter]))
   return seats.map((id) => names.get(id) ?? '')

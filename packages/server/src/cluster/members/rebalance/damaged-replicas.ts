@@ -11,7 +11,7 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import { sitesOf } from '../../topology/cluster-view'
 import { GoalRows } from '../../topology/goal-rows'
-import { type Detour, loadSchemeSteps } from './misplaced-rows'
+import { type DatacenterExclusion, loadSchemeSteps } from './misplaced-rows'
 import {
   atRest,
   isAloneInGroup,
@@ -40,17 +40,17 @@ const ROWS_MAX = 64
  * A move that is under way ends first, since it can do without the damaged replica. But a change of
  * the scheme may depend on that replica, so it is interrupted.
  *
- * A replica that is alone in its group cannot simply leave. Instead of step 1 its row takes a
- * **detour**: the usual scheme changes remove its datacenter from the row, and move the home if
+ * A replica that is alone in its group cannot simply leave. An **exclusion** replaces step 1: the
+ * usual scheme changes remove the replica's datacenter from the row, and move the home if
  * necessary. Their comparisons salvage its cells (`repair/salvage.ts`). Only the Raft leader knows
- * of a detour. A new leader moves the row back, until the damage is reported again.
+ * of an exclusion. A new leader moves the row back, until the damage is reported again.
  */
 export class DamagedReplicas {
   /** By partition: the seat of the damaged replica, and the row version that it reported. */
   private readonly reports = new Map<number, { readonly seat: number; readonly version: number }>()
 
-  /** @param detours Shared with the `Rebalancer`. */
-  constructor(private readonly detours: Map<number, Detour> = new Map()) {}
+  /** @param exclusions Shared with the `Rebalancer`. */
+  constructor(private readonly exclusions: Map<number, DatacenterExclusion> = new Map()) {}
 
   onReport(seat: number, { partitions, versions }: MoveReport): void {
     partitions.forEach((partition, at) => {
@@ -72,15 +72,16 @@ export class DamagedReplicas {
       // The node reports the damage again if nothing can be done now.
       this.reports.delete(partition)
       if (map.versions[partition] !== version) continue
-      // During a detour, any other replica may have the last copy of a cell.
-      const detour = this.detours.get(partition)
-      if (present !== undefined && detour !== undefined && detour.version !== version) continue
+      // During an exclusion, any other replica may have the last copy of a cell.
+      const exclusion = this.exclusions.get(partition)
+      if (present !== undefined && exclusion !== undefined && exclusion.version !== version)
+        continue
       const goal = placed.rowOf(partition)
       if (isAloneInGroup(present ?? goal, seat, siteOf)) {
         const { holders } = present ?? goal
         const isKnown = featureLevelOf(map) >= FeatureLevel.salvage
         if (!isKnown || holders.length === 1 || !holders.every(isLive)) continue
-        this.detours.set(partition, { seat, version })
+        this.exclusions.set(partition, { seat, version })
         rows.push([partition, present ? atRest(present) : firstStep(goal, seat, siteOf)])
         continue
       }
@@ -92,13 +93,13 @@ export class DamagedReplicas {
   }
 }
 
-/** Starts a detour for a row that is at its target: returns the row with the first move. */
+/** Starts an exclusion for a row that is at its target: returns the row with the first move. */
 function firstStep(row: ReplicaRow, damaged: number, siteOf: SiteOf): ReplicaRow {
   const goal = withoutDatacenter(row, siteOf(damaged), siteOf)
   const seats = { siteOf: (seat: number) => siteOf(seat)!, isMember: () => true }
   const { SchemeSteps } = loadSchemeSteps()
   const move = new SchemeSteps(row as SchemeRow, goal as SchemeRow, seats).schemeMove()
-  invariant(move !== undefined, 'a detour begins with a change of the scheme')
+  invariant(move !== undefined, 'an exclusion begins with a change of the scheme')
   return { ...row, move }
 }
 

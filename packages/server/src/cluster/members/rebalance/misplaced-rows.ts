@@ -15,10 +15,10 @@ export interface MisplacedRow extends RowDifference {
   readonly corrected?: ReplicaRow | undefined
 }
 
-/** How a row drops a damaged replica that is alone in its group. See `DamagedReplicas`. */
-export interface Detour {
+/** Temporarily takes a damaged replica's datacenter out of a row. See `DamagedReplicas`. */
+export interface DatacenterExclusion {
   readonly seat: number
-  /** The last version of the row before the detour. */
+  /** The last version of the row before the exclusion. */
   readonly version: number
 }
 
@@ -34,10 +34,10 @@ export class MisplacedRows {
    */
   readonly mending = new Map<number, MisplacedRow>()
   /**
-   * By partition. During a detour, the row's goal lacks the damaged replica's datacenter. That
+   * By partition. During an exclusion, the row's goal lacks the damaged replica's datacenter. That
    * holds from the row's next change until the damaged replica has left.
    */
-  readonly detours = new Map<number, Detour>()
+  readonly exclusions = new Map<number, DatacenterExclusion>()
   /** Rises whenever all rows are compared with the placement anew. */
   goalsSeen = 0
   /** By seat: how many misplaced rows the node holds or joins. */
@@ -62,10 +62,10 @@ export class MisplacedRows {
     }
   }
 
-  /** Ends all detours, so that all rows head for the target placement again. */
-  forgetDetours(): void {
-    if (this.detours.size > 0) this.map = undefined
-    this.detours.clear()
+  /** Ends all exclusions, so that all rows head for the target placement again. */
+  forgetExclusions(): void {
+    if (this.exclusions.size > 0) this.map = undefined
+    this.exclusions.clear()
   }
 
   /** Whether the node holds a partition, or the target placement gives it one. */
@@ -92,8 +92,8 @@ export class MisplacedRows {
     const isMember = map.seats.map((id) => members.has(id))
     const sites = sitesOf(map)
     this.seats = { siteOf: (seat) => sites.of(seat)!, isMember: (seat) => isMember[seat]! }
-    for (const partition of this.detours.keys()) {
-      if (!map.rows.has(partition)) this.detours.delete(partition)
+    for (const partition of this.exclusions.keys()) {
+      if (!map.rows.has(partition)) this.exclusions.delete(partition)
     }
     for (const partition of map.rows.keys()) this.renew(map, this.goal, partition)
   }
@@ -104,13 +104,13 @@ export class MisplacedRows {
     if (old !== undefined) this.count(old, -1)
     for (const rows of [moving, waiting, mending]) rows.delete(partition)
     const row = map.rows.get(partition)
-    const damaged = this.detours.get(partition)?.seat ?? -1
-    const isDetour = row?.holders.includes(damaged) === true && this.seats.isMember(damaged)
-    if (!isDetour) this.detours.delete(partition)
+    const damaged = this.exclusions.get(partition)?.seat ?? -1
+    const isExcluding = row?.holders.includes(damaged) === true && this.seats.isMember(damaged)
+    if (!isExcluding) this.exclusions.delete(partition)
     if (row === undefined) return
     const { siteOf } = this.seats
     const placed = goal.rowOf(partition)
-    const wanted = isDetour ? withoutDatacenter(placed, siteOf(damaged), siteOf) : placed
+    const wanted = isExcluding ? withoutDatacenter(placed, siteOf(damaged), siteOf) : placed
     const difference = this.compare(row, wanted)
     this.count(difference, 1)
     const isResting = row.move === undefined

@@ -9,7 +9,12 @@ import {
   type ReplicaRow,
 } from '@cassiopeia/protocol'
 import { changedGroups } from './handover'
-import { type Detour, loadSchemeSteps, type MisplacedRow, MisplacedRows } from './misplaced-rows'
+import {
+  type DatacenterExclusion,
+  loadSchemeSteps,
+  type MisplacedRow,
+  MisplacedRows,
+} from './misplaced-rows'
 import { MoveQueues } from './move-queues'
 import { NodeLiveness, type RebalancerFacts } from './node-liveness'
 import { RackSpread } from './rack-spread'
@@ -138,15 +143,15 @@ export class Rebalancer {
     return { epoch: map.epoch, rows }
   }
 
-  /** The detours of `MisplacedRows`, to which `DamagedReplicas` adds. */
-  get detours(): Map<number, Detour> {
-    return this.misplaced.detours
+  /** The exclusions of `MisplacedRows`, to which `DamagedReplicas` adds. */
+  get exclusions(): Map<number, DatacenterExclusion> {
+    return this.misplaced.exclusions
   }
 
   /** Forgets all reports. Nodes repeat them to a new leader, and in each new term. */
   reset(): void {
     this.reports.clear()
-    this.misplaced.forgetDetours()
+    this.misplaced.forgetExclusions()
   }
 
   /** Whether to wait for more reports: too many rows move to examine all after each report. */

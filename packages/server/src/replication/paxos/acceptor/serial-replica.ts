@@ -200,7 +200,8 @@ class Reading implements ReadSink, PromiseWaiter {
       } else answer.cell = cell.subarray(at, at + cellSize(cell, at))
     }
     // Ask for this after the read, so that it covers a tombstone purged just before the read.
-    if (ballot !== undefined) answer.fenceMs = this.parts.local.forgottenMs(partition, this.hash)
+    if (ballot !== undefined)
+      answer.forgottenMs = this.parts.local.forgottenMs(partition, this.hash)
     this.sink.onAnswer(this.token, answer)
   }
 

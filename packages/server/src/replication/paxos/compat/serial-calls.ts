@@ -28,7 +28,8 @@ interface StepCall {
   readonly parent?: StampText
 }
 
-type CallAnswer = Partial<StepAnswer> | null
+/** `fenceMs` is the name of `StepAnswer.forgottenMs` on the wire. */
+type CallAnswer = Partial<Pick<StepAnswer, 'above' | 'cell'> & { fenceMs: number }> | null
 
 const NAMES = Object.freeze({
   [StepKind.prepare]: 'prepare',
@@ -104,7 +105,7 @@ export async function callFor(
   answer.above = given!.above
   if (kind !== StepKind.prepare && kind !== StepKind.look) return answer
   answer.cell = given!.cell
-  if (kind === StepKind.prepare) answer.fenceMs = given!.fenceMs!
+  if (kind === StepKind.prepare) answer.forgottenMs = given!.fenceMs!
   return answer
 }
 
@@ -122,11 +123,11 @@ export function serveCall(
   const serving = (kind: StepKind) => async (call: StepCall) => {
     const answer = await askReplica({ send }, stepOf(kind, call))
     if (kind === StepKind.spread) return null
-    const { above, cell, fenceMs } = answer
+    const { above, cell, forgottenMs } = answer
     return withoutUndefined<CallAnswer>({
       above,
       cell,
-      fenceMs: kind === StepKind.prepare ? fenceMs : undefined,
+      fenceMs: kind === StepKind.prepare ? forgottenMs : undefined,
     })
   }
   const own: SerialPeer = {

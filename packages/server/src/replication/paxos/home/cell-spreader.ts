@@ -15,7 +15,7 @@ import { keepHints } from '../../hints/missed-writes'
 import { chooseReceiver } from '../../replica/relay-channel'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import { type Acceptor, askReplica, type Step, StepKind, stepWith } from '../steps/step'
-import { electorsOf } from './home-replicas'
+import { acceptorsOf } from './home-replicas'
 
 /**
  * Sends decided cells to the replicas outside the home, that is, outside the datacenters that run
@@ -154,7 +154,7 @@ export class CellSpreader {
   private outsideOf(view: ClusterView, partition: number): Map<string, number[]> {
     const row = view.rowOf(partition)
     const byDatacenter = new Map<string, number[]>()
-    for (const seat of seatsAmong(row, ~electorsOf(view, row))) {
+    for (const seat of seatsAmong(row, ~acceptorsOf(view, row))) {
       const datacenter = view.datacenterOf(seat)!
       byDatacenter.set(datacenter, [...(byDatacenter.get(datacenter) ?? []), seat])
     }

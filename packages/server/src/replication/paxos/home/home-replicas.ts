@@ -25,7 +25,7 @@ export function countsOutside(scheme: Scheme | undefined, datacenter: string): b
  * Returns the replicas that take part in Paxos rounds: those that count for QUORUM, now or after
  * the partition's move, and a node that is copying the partition in the home.
  */
-export function electorsOf(view: ClusterView, row: Row): number {
+export function acceptorsOf(view: ClusterView, row: Row): number {
   const { scheme, move, targets } = row
   const { replicas } = quorumOf(row, QUORUM).joint
   if (move === undefined || move.joiner < 0) return replicas
@@ -49,7 +49,7 @@ export function outsideQuorumOf(
   level: ConsistencyCode,
 ): ReplicaQuorum | undefined {
   if (!reachesOutside(level)) return undefined
-  const home = electorsOf(view, row)
+  const home = acceptorsOf(view, row)
   const { groups } = quorumOf(row, level === ALL ? EACH_QUORUM : level).joint
   const outside = groups.filter(({ replicas }) => replicas !== 0 && (replicas & home) === 0)
   return outside.length === 0 ? undefined : new ReplicaQuorum(outside)

@@ -23,8 +23,8 @@ import { seatsAmong } from '../../../cluster/topology/row-levels'
 import type { Hints } from '../../hints/hints'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import type { Task } from '../operations/advance'
+import type { HomeAcceptors } from '../proposer/acceptor-set'
 import { ContendedKeyLocks } from '../proposer/contended-key-locks'
-import type { HomeElectors } from '../proposer/electorate'
 import type { StepSender } from '../steps/step-sender'
 import { TripTimes } from '../steps/trip-times'
 import { CellSpreader } from './cell-spreader'
@@ -39,8 +39,8 @@ import {
   parseHomeCall,
 } from './home-call'
 import {
+  acceptorsOf,
   countsOutside,
-  electorsOf,
   outsideQuorumOf,
   quorumAmong,
   reachesOutside,
@@ -235,19 +235,19 @@ export class Home {
   }
 
   /** Whether this node takes part in the rounds of a partition. */
-  isElector(view: ClusterView, partition: number): boolean {
+  isAcceptor(view: ClusterView, partition: number): boolean {
     const row = view.rowOf(partition)
-    return seatsAmong(row, electorsOf(view, row)).includes(view.ownIndex)
+    return seatsAmong(row, acceptorsOf(view, row)).includes(view.ownIndex)
   }
 
   /**
    * Returns the replicas to ask for a partition: those that take part in rounds, plus those that
    * `level` needs. The returned quorum is that of `level`.
    */
-  electorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeElectors {
+  acceptorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeAcceptors {
     const row = view.rowOf(partition)
     const { joint } = quorumOf(row, level)
-    const seats = seatsAmong(row, electorsOf(view, row) | joint.replicas)
+    const seats = seatsAmong(row, acceptorsOf(view, row) | joint.replicas)
     const quorum = quorumAmong(row, joint, seats)
     const onDecided = (cell: Buffer, parent: StampText) => {
       if (seats.length < row.targets.length) this.spreader.add(partition, cell, parent)

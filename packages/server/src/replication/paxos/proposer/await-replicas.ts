@@ -1,7 +1,7 @@
 import { backoffMs, sleep, type Timers, within } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { askReplica, Step, StepKind } from '../steps/step'
-import type { Electorate } from './electorate'
+import type { AcceptorSet } from './acceptor-set'
 import { askQuorum } from './phase'
 
 /** The pause between two polls begins at the first value, and doubles up to the second. */
@@ -10,7 +10,7 @@ const REST_MS_MAX = 64
 
 export interface AwaitReplicasParts {
   /** Returns the key's current replicas, with the quorum to wait for. @throws CassioError. */
-  readonly electorate: () => Electorate
+  readonly acceptors: () => AcceptorSet
   readonly timers: Timers
   readonly time: { refresh(): number }
   readonly isClosed: () => boolean
@@ -47,9 +47,9 @@ async function haveEnough(
   isNewEnough: (cell: Buffer) => boolean,
   parts: AwaitReplicasParts,
 ) {
-  const electorate = parts.electorate()
-  const look = new Step(StepKind.look, electorate.epoch, electorate.partition, key)
-  const { isReached } = await askQuorum(electorate, async (replica) => {
+  const acceptors = parts.acceptors()
+  const look = new Step(StepKind.look, acceptors.epoch, acceptors.partition, key)
+  const { isReached } = await askQuorum(acceptors, async (replica) => {
     const { cell } = await askReplica(replica, look)
     if (cell !== undefined && isNewEnough(cell)) return
     throw new CassioError('CASSIO_FAILED', 'the replica has an older cell')

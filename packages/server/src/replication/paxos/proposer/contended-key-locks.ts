@@ -10,30 +10,31 @@ import {
 } from './contended-lock-queue'
 
 /**
- * Lets nodes take turns on contended keys whose Paxos replicas span several datacenters. There a
- * round takes long, and any later prepare during that time makes it fail. A transaction needs
- * several rounds in a row. The rounds that unlock its keys fail too, so its locks stay, and the
- * operations that wait for these locks make further rounds fail.
+ * Advisory locks for contended keys whose Paxos replicas span several datacenters. There a round
+ * takes long, and any later prepare during that time makes it fail. A transaction needs several
+ * rounds in a row. The rounds that unlock its keys fail too, so its locks stay, and the operations
+ * that wait for these locks make further rounds fail.
  *
- * The holder of a `ContendedKeyLock` has the *turn* on its keys. "Lock" alone means the lock of a
- * transaction, which is stored in a cell.
+ * An *advisory lock* (`ContendedKeyLock`) exists only in the memory of the node that grants it. It
+ * is not a transaction's lock, which is stored in a cell.
  *
- * 1. A key is contended for `CONTENDED_MS` after a conflict, or after a wait for its turn.
- * 2. A node asks for a turn before a transaction's attempt on such keys, and before any other round
- *    on one. The first live node of the key's home datacenters gives turns, in order of arrival.
- * 3. The node ends its turn after the attempt or the round. Rounds that unlock never wait for a
- *    turn, because the node that has the turn may be waiting for them.
- * 4. An attempt that finds further contended keys starts again, with one turn for all its keys.
+ * 1. A key is contended for `CONTENDED_MS` after a conflict, or after a wait for its advisory lock.
+ * 2. A node takes an advisory lock before a transaction's attempt on such keys, and before any
+ *    other round on such a key. The first live node of the key's home datacenters grants the
+ *    advisory locks, in order of arrival.
+ * 3. The node releases the advisory lock after the attempt or the round. Rounds that unlock a
+ *    transaction's keys never wait for it, because its holder may be waiting for those rounds.
+ * 4. An attempt that finds further contended keys starts again, with one advisory lock for all.
  *
- * An attempt that began before the first conflict has no turn. It fails to lock instead of waiting
- * for a turn, and starts again as in step 4. Otherwise it would hold one lock while it waits behind
- * a node that needs that lock.
+ * An attempt that began before the first conflict has no advisory lock. It does not wait for one,
+ * but fails and starts again as in step 4. Otherwise it would keep a key locked while it waits
+ * behind a node that needs that key.
  *
- * This cannot affect safety: a turn only delays rounds, and no replica knows of it. If two nodes
- * give turns, or none can be reached, rounds collide and back off as they do without turns.
+ * This cannot affect safety: an advisory lock only delays rounds, and no replica knows of it. If
+ * two nodes grant them, or none can be reached, rounds collide and back off as usual.
  *
  * Rejected:
- * - Letting attempts without a turn go on locking. First collisions took about twice as long.
+ * - Letting attempts go on without an advisory lock. First collisions took about twice as long.
  * - A longer backoff. It also delays the unlocks.
  * - Forwarding everything to one node. Many transactions are closures, which cannot be sent.
  */
@@ -41,12 +42,12 @@ import {
 const CONTENDED_MS = 10_000
 /** At most this many keys are known as contended. */
 const CONTENDED_MAX = 4_096
-/** A turn covers at most this many keys, which bounds the message and the queue's memory. */
+/** Limits the keys of an advisory lock, which bounds the message and the queue's memory. */
 const KEYS_MAX = 64
-/** A turn lasts at most this many round trips: as long as nodes wait for a transaction's lock. */
+/** An advisory lock lasts this many round trips: as long as nodes wait for a transaction's lock. */
 const HOLD_TRIPS = 16
 const HOLD_MS_MIN = 1_000
-/** The limit for a wait and for a turn. */
+/** Limits how long an advisory lock is awaited, and how long it is held. */
 const TIME_MS_MAX = 60_000
 /** The time allowed for a call's round trip. */
 const ANSWER_MS = 1_000
@@ -71,7 +72,7 @@ const LOCK_PEERS = new PeerInterface<ContendedLockPeer>({
 
 export interface ContendedKeyLocksParts {
   readonly isWide: (key: Buffer) => boolean
-  /** Returns the node that gives the turns for these keys. Undefined if it is this one. */
+  /** Returns the node that grants the lock for these keys. Undefined if it is this node. */
   readonly giverFor: (keys: readonly Buffer[]) => PeerLink | undefined
   readonly isLive: (nodeId: string) => boolean
   readonly newId: () => string
@@ -81,11 +82,11 @@ export interface ContendedKeyLocksParts {
   readonly time: { readonly nowMs: number; refresh(): number }
 }
 
-/** A request of this node for a turn. */
+/** A request of this node for an advisory lock. */
 export interface ContendedKeyLock {
-  /** Resolves to true when the caller may go on; to false if its turn did not come in time. */
+  /** Resolves to true when the caller may go on; to false if the lock was not granted in time. */
   readonly begun: Promise<boolean>
-  /** Ends the turn, or withdraws the request. It must be called once in either case. */
+  /** Releases the lock, or withdraws the request. It must be called once in either case. */
   end(): void
 }
 
@@ -98,7 +99,7 @@ export class ContendedKeyLocks {
     this.queue = new ContendedLockQueue(parts.timers)
   }
 
-  /** Serves another node's call. @returns undefined if the method is not about turns. */
+  /** Serves another node's call. @returns undefined if the method is not about advisory locks. */
   answer(from: string, method: string, params: unknown): Promise<unknown> | undefined {
     if (!LOCK_PEERS.has(method)) return undefined
     const own: ContendedLockPeer = {
@@ -119,12 +120,12 @@ export class ContendedKeyLocks {
   isContended(key: Buffer): boolean {
     if (this.untilMs.size === 0) return false
     const { time, isWide } = this.parts
-    // Check `isWide` again: the home may have shrunk to one datacenter, where turns are not needed,
-    // but waits for turns would keep the key contended.
+    // Check `isWide` again: the home may have shrunk to one datacenter, which needs no advisory
+    // locks, but waits for them would keep the key contended.
     return (this.untilMs.get(hashOf(key)) ?? 0) > time.nowMs && isWide(key)
   }
 
-  /** Asks for a turn on the keys that are contended. @returns undefined if none is. */
+  /** Asks for an advisory lock on the keys that are contended. @returns undefined if none is. */
   ask(keys: Iterable<Buffer>, waitMs: number): ContendedKeyLock | undefined {
     const { giverFor, newId, tripMs, calls, time } = this.parts
     const all = [...keys].filter((key) => this.isContended(key))
@@ -141,7 +142,7 @@ export class ContendedKeyLocks {
       const leftMs = Math.min(TIME_MS_MAX, Math.max(1, untilMs - time.nowMs))
       return giver().take({ id, hashes, waitMs: leftMs, holdMs })
     }
-    // If the node that gives turns is lost, ask its successor. Otherwise all nodes that waited
+    // If the node that grants the lock is lost, ask its successor. Otherwise all nodes that waited
     // would begin together, and collide.
     const takeFromNext = (error: Error) => {
       const next = giverFor(contended)

@@ -1,23 +1,23 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
-/** A request for a turn: the exclusive right to run Paxos rounds on some contended keys. */
+/** Asks for an advisory lock: the exclusive right to run Paxos rounds on some contended keys. */
 export interface ContendedLockCall {
   /** Unique among all nodes. */
   readonly id: string
   /** The hashes of the keys. */
   readonly hashes: readonly number[]
-  /** The request is dropped if its turn has not come by then. */
+  /** The request is dropped if the lock has not been granted by then. */
   readonly waitMs: number
-  /** The turn ends by itself after this time, in case its node is lost. */
+  /** The lock expires after this time, in case its holder is lost. */
   readonly holdMs: number
 }
 
-/** 'free': the turn began without a wait. 'waited': after a wait. 'busy': it did not come. */
+/** 'free': granted without a wait. 'waited': granted after a wait. 'busy': not granted. */
 export type ContendedLockAnswer = 'free' | 'waited' | 'busy'
 
 export interface ContendedLockPeer {
   take(call: ContendedLockCall): Promise<ContendedLockAnswer>
-  /** Ends a turn, or withdraws the request for it. */
+  /** Releases a lock, or withdraws the request for it. */
   end(call: Pick<ContendedLockCall, 'id'>): Promise<unknown>
 }
 
@@ -30,12 +30,12 @@ interface Entry {
   hasBegun: boolean
 }
 
-/** Beyond this many requests, callers go on without a turn. */
+/** Beyond this many requests, callers go on without a lock. */
 const ENTRIES_MAX = 4_096
 
 /**
- * Gives out the turns of `contended-key-locks.ts`. A request is granted once no earlier request
- * shares a key with it. It gets all its keys together, so requests cannot deadlock.
+ * Grants the advisory locks of `contended-key-locks.ts`. A request is granted once no earlier
+ * request shares a key with it. It gets all its keys together, so requests cannot deadlock.
  */
 export class ContendedLockQueue implements ContendedLockPeer {
   private readonly entries = new Map<string, Entry>()
@@ -45,7 +45,7 @@ export class ContendedLockQueue implements ContendedLockPeer {
   constructor(private readonly timers: Timers) {}
 
   /**
-   * @param isLost Whether the caller's node is lost. Its turn then ends as soon as it begins.
+   * @param isLost Whether the caller's node is lost. Its lock then expires as soon as it is granted.
    *   Otherwise each request of a lost datacenter would delay all others for `holdMs`.
    */
   async take(call: ContendedLockCall, isLost = () => false): Promise<ContendedLockAnswer> {

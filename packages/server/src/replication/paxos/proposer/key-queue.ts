@@ -41,11 +41,11 @@ function endsTransaction({ task }: Job): boolean {
 export class KeyQueue {
   /** Called when an operation arrives that need not wait for a transaction's lock. */
   onUrgent = () => {}
-  /** Ends the wait for this node's turn on a contended key (`ContendedKeyLocks`). */
+  /** Ends the wait for the advisory lock of a contended key (`ContendedKeyLocks`). */
   skipContendedLock = () => {}
   /** The last round's access to large collections, if that round was refused. */
   refusedElements: ElementSession | undefined
-  /** See `Electorate.tripMs`, for the last round. */
+  /** See `AcceptorSet.tripMs`, for the last round. */
   tripMs = 0
   private jobs: Job[] = []
 

@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Due } from '../../../base/common/deadlines'
 import { type Acceptor, Step, type StepAnswer, StepKind, type StepSink } from '../steps/step'
-import type { Electorate } from './electorate'
+import type { AcceptorSet } from './acceptor-set'
 
 /**
  * A phase sends one request (a `Step`) to the replicas of a key, and counts their answers. `Vote`
@@ -33,13 +33,13 @@ abstract class Phase<Result> implements StepSink, Due {
   private resolve: ((result: Result) => void) | undefined = undefined
 
   constructor(
-    protected readonly electorate: Electorate,
+    protected readonly acceptors: AcceptorSet,
     protected readonly step: Step,
   ) {}
 
   /** Sends the step. Never rejects. */
   run(): Promise<Result> {
-    const { replicas, spares } = this.electorate
+    const { replicas, spares } = this.acceptors
     const { step } = this
     invariant(replicas.length < 32, 'each replica has a bit')
     const result = new Promise<Result>((resolve) => {
@@ -77,7 +77,7 @@ abstract class Phase<Result> implements StepSink, Due {
   protected end(result: Result, answered: number): void {
     if (this.isOver) return
     this.isOver = true
-    const { spares } = this.electorate
+    const { spares } = this.acceptors
     spares?.hedges.deadlines.remove(this)
     if (this.isLate) spares!.hedges.onLate(spares!, answered)
     this.resolve!(result)
@@ -92,7 +92,7 @@ abstract class Phase<Result> implements StepSink, Due {
 
   /** Reentrant: an answer may come before `send` returns, and may ask further replicas. */
   private ask(bits: number): void {
-    const { replicas } = this.electorate
+    const { replicas } = this.acceptors
     for (let replica = 0; replica < replicas.length; replica += 1) {
       if ((this.unasked & bits & (1 << replica)) === 0) continue
       this.unasked &= ~(1 << replica)
@@ -108,8 +108,8 @@ abstract class Phase<Result> implements StepSink, Due {
 export class Vote extends Phase<boolean> {
   /** The cells of the replicas that have agreed to a prepare. A replica may have none. */
   readonly cells: Buffer[] = []
-  /** The highest `StepAnswer.fenceMs` of these replicas. */
-  fenceMs = 0
+  /** The highest `StepAnswer.forgottenMs` of these replicas. */
+  forgottenMs = 0
   /** The newer stamps that replicas have reported in refusals. Late answers are still added. */
   readonly above: Buffer[] = []
   readonly causes: NodeCause[] = []
@@ -119,19 +119,19 @@ export class Vote extends Phase<boolean> {
   private isDecided = false
 
   constructor(
-    electorate: Electorate,
+    acceptors: AcceptorSet,
     step: Step,
     private readonly stragglerWait: StragglerWait,
   ) {
-    super(electorate, step)
-    this.tally = new Tally(electorate.quorum)
+    super(acceptors, step)
+    this.tally = new Tally(acceptors.quorum)
   }
 
   onAnswer(replica: number, answer: StepAnswer): void {
-    const { tally, electorate } = this
+    const { tally, acceptors } = this
     if (answer.above !== undefined) {
       this.above.push(answer.above)
-      if (!this.isOver) void this.stragglerWait(electorate.tripMs).then(() => this.end(false, 0))
+      if (!this.isOver) void this.stragglerWait(acceptors.tripMs).then(() => this.end(false, 0))
       this.lose(replica)
       return
     }
@@ -139,12 +139,12 @@ export class Vote extends Phase<boolean> {
     if (this.isOver) return
     const cell = this.cellOf(answer)
     if (cell !== undefined) this.cells.push(cell)
-    this.fenceMs = Math.max(this.fenceMs, answer.fenceMs)
+    this.forgottenMs = Math.max(this.forgottenMs, answer.forgottenMs)
     this.judge()
   }
 
   onFailed(replica: number, { code = 'CASSIO_FAILED', message }: CassioError): void {
-    this.causes.push({ node: this.electorate.replicas[replica]!.name, code, message })
+    this.causes.push({ node: this.acceptors.replicas[replica]!.name, code, message })
     this.missed |= 1 << replica
     this.lose(replica)
     this.reportMissed()
@@ -171,13 +171,13 @@ export class Vote extends Phase<boolean> {
    * because the replica may no longer take part in Paxos when its hint arrives.
    */
   private reportMissed(): void {
-    const { missed, electorate } = this
+    const { missed, acceptors } = this
     const { cell } = this.step
     if (missed === 0 || cell === undefined) return
-    if (electorate.onDecided !== undefined && !this.isDecided) return
+    if (acceptors.onDecided !== undefined && !this.isDecided) return
     this.missed = 0
     for (let replica = 0; missed >> replica !== 0; replica += 1) {
-      if ((missed & (1 << replica)) !== 0) electorate.onMissed?.(replica, cell)
+      if ((missed & (1 << replica)) !== 0) acceptors.onMissed?.(replica, cell)
     }
   }
 }
@@ -203,26 +203,26 @@ export class Look extends Phase<AgreedCell | undefined> {
 
   /** @param isEnough Cells that pass this test count as the same. The result may be undecided. */
   constructor(
-    electorate: Electorate,
+    acceptors: AcceptorSet,
     key: Buffer,
     private readonly stragglerWait: StragglerWait,
     private readonly isEnough?: CellTest,
   ) {
-    super(electorate, new Step(StepKind.look, electorate.epoch, electorate.partition, key))
-    this.answered = new Tally(electorate.quorum)
-    this.left = electorate.replicas.length
+    super(acceptors, new Step(StepKind.look, acceptors.epoch, acceptors.partition, key))
+    this.answered = new Tally(acceptors.quorum)
+    this.left = acceptors.replicas.length
   }
 
   onAnswer(replica: number, answer: StepAnswer): void {
     if (this.isOver) return
-    const { answered, electorate } = this
+    const { answered, acceptors } = this
     const alike = this.alikeOf(this.cellOf(answer))
     alike.tally.agree(replica)
     answered.agree(replica)
     if (alike.tally.isReached) this.end({ cell: alike.cell }, answered.agreed)
     this.count()
     if (this.isOver || !answered.isReached) return
-    void this.stragglerWait(electorate.tripMs).then(() => this.giveUp())
+    void this.stragglerWait(acceptors.tripMs).then(() => this.giveUp())
     this.hurry()
   }
 
@@ -251,7 +251,7 @@ export class Look extends Phase<AgreedCell | undefined> {
     for (const each of this.found) {
       if (each.isEnough === isEnough && (isEnough || isSame(each.cell, cell))) return each
     }
-    const alike = { cell, isEnough, tally: new Tally(this.electorate.quorum) }
+    const alike = { cell, isEnough, tally: new Tally(this.acceptors.quorum) }
     this.found.push(alike)
     return alike
   }
@@ -268,7 +268,7 @@ function isSame(a: Buffer | undefined, b: Buffer | undefined): boolean {
  * @returns whether a quorum agrees, and why other replicas do not.
  */
 export function askQuorum(
-  { replicas, quorum }: Pick<Electorate, 'replicas' | 'quorum'>,
+  { replicas, quorum }: Pick<AcceptorSet, 'replicas' | 'quorum'>,
   question: (replica: Acceptor) => Promise<void>,
 ): Promise<{ readonly isReached: boolean; readonly causes: readonly NodeCause[] }> {
   const tally = new Tally(quorum)

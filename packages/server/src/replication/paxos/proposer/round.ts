@@ -29,7 +29,7 @@ import {
   type TaskOutcome,
 } from '../operations/advance'
 import { Step, StepKind } from '../steps/step'
-import type { Electorate } from './electorate'
+import type { AcceptorSet } from './acceptor-set'
 import type { LastCell } from './last-cells'
 import { type StragglerWait, Vote } from './phase'
 
@@ -123,40 +123,40 @@ export interface RoundWork {
  */
 export async function runRound(
   key: Buffer,
-  electorate: Electorate,
+  acceptors: AcceptorSet,
   ballot: Buffer,
   work: RoundWork,
   ports: RoundPorts,
 ): Promise<RoundResult> {
-  const step = new Step(StepKind.prepare, electorate.epoch, electorate.partition, key)
+  const step = new Step(StepKind.prepare, acceptors.epoch, acceptors.partition, key)
   step.ballot = ballot
-  const prepared = new Vote(electorate, step, ports.stragglerWait)
+  const prepared = new Vote(acceptors, step, ports.stragglerWait)
   if (!(await prepared.run())) {
     return { state: 'refused', above: prepared.above, causes: prepared.causes }
   }
-  const { cells, fenceMs, tally } = prepared
-  invariant(electorate.quorum.isMet(tally.agreed), 'a majority has promised')
+  const { cells, forgottenMs, tally } = prepared
+  invariant(acceptors.quorum.isMet(tally.agreed), 'a majority has promised')
   const cell = newestOf(cells)
-  const forgotten = cell === undefined ? forgottenBy(fenceMs) : NEVER
+  const forgotten = cell === undefined ? forgottenBy(forgottenMs) : NEVER
   const current = { cell, forgotten, lock: lockAmong(cells, cell) }
-  return await decide(key, electorate, ballot, current, work, ports)
+  return await decide(key, acceptors, ballot, current, work, ports)
 }
 
 /** Runs a round without a prepare: the key's previous accept has promised its ballot. */
 export function runNextRound(
   key: Buffer,
-  electorate: Electorate,
+  acceptors: AcceptorSet,
   { cell, next }: LastCell,
   work: RoundWork,
   ports: RoundPorts,
 ): Promise<RoundResult> {
   const current = { cell, forgotten: NEVER, lock: lockAmong([cell], cell) }
-  return decide(key, electorate, next, current, work, ports)
+  return decide(key, acceptors, next, current, work, ports)
 }
 
 async function decide(
   key: Buffer,
-  electorate: Electorate,
+  acceptors: AcceptorSet,
   ballot: Buffer,
   current: {
     readonly cell: Buffer | undefined
@@ -166,7 +166,7 @@ async function decide(
   { tasks, shouldContinue, history, comesBack, elements, confirm }: RoundWork,
   ports: RoundPorts,
 ): Promise<RoundResult> {
-  const { epoch, version, partition, replicas } = electorate
+  const { epoch, version, partition, replicas } = acceptors
   const { forgotten, lock } = current
   // Fencing tokens and remembered operations contain only the moment of a stamp, so the moment must
   // rise with each round.
@@ -207,7 +207,7 @@ async function decide(
   step.cell = cell
   step.parent = parent
   step.ballot = next
-  const accepted = new Vote(electorate, step, ports.stragglerWait)
+  const accepted = new Vote(acceptors, step, ports.stragglerWait)
   if (!(await accepted.run())) {
     invariant(accepted.above.length <= replicas.length, 'each replica refuses once')
     // A replica that reports a newer stamp has not accepted the cell, and never will. A replica
@@ -215,7 +215,7 @@ async function decide(
     const isUndone = () => accepted.above.length === replicas.length
     return { state: 'refused', above: accepted.above, causes: accepted.causes, isUndone }
   }
-  electorate.onDecided?.(cell, parent)
+  acceptors.onDecided?.(cell, parent)
   const last = next && { cell, next, version }
   return { state: 'decided', last, outcomes, lock, history: done.history, decided: done }
 }
@@ -251,9 +251,9 @@ function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLo
  * Converts the time up to which a key's tombstone may have been purged to a moment. If the key has
  * no cell, its operations up to that moment may have been forgotten.
  */
-export function forgottenBy(fenceMs: number): Moment {
-  if (fenceMs <= 0) return momentOf(NO_STAMP)
+export function forgottenBy(forgottenMs: number): Moment {
+  if (forgottenMs <= 0) return momentOf(NO_STAMP)
   const stamp = Buffer.allocUnsafe(STAMP_BYTES)
-  writeStamp(stamp, 0, fenceMs, STAMP_COUNTER_MAX, NO_TAG)
+  writeStamp(stamp, 0, forgottenMs, STAMP_COUNTER_MAX, NO_TAG)
   return momentOf(stampText(stamp, 0))
 }

@@ -26,8 +26,8 @@ import { BusyKeys, showsContention } from '../common/contended-keys'
 import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
 import type { HeldLock, Task } from '../operations/advance'
 import { newHistories } from '../operations/advance'
+import type { AcceptorSet } from './acceptor-set'
 import type { ContendedKeyLock, ContendedKeyLocks } from './contended-key-locks'
-import type { Electorate } from './electorate'
 import { KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
 import { type AgreedCell, type CellTest, Look } from './phase'
@@ -42,7 +42,7 @@ export interface SerialCoordinatorParts {
    * @param span Gets a child for each call to them.
    * @throws CassioError if too few are live.
    */
-  readonly electorate: (partition: number, span?: Span) => Electorate
+  readonly acceptors: (partition: number, span?: Span) => AcceptorSet
   readonly stamper: Pick<
     Stamper,
     'stamp' | 'whenReady' | 'refusal' | 'servingRefusal' | 'isTooFarAhead' | 'observe'
@@ -95,7 +95,7 @@ const BACKDATED_MS_MAX = 1_000
  * 1. The round (`round.ts`) takes the operations that wait for the key by then. A key's only
  *    replica needs no messages for that (`sole-round.ts`).
  * 2. Other nodes may run rounds on the same key. If two rounds conflict, one is refused, and is
- *    retried after a random backoff. Across datacenters, nodes take turns instead
+ *    retried after a random backoff. Across datacenters, nodes take advisory locks instead
  *    (`contended-key-locks.ts`).
  * 3. If a transaction has locked the key, the operations wait until the lock is gone.
  */
@@ -168,8 +168,8 @@ export class SerialCoordinator {
   }
 
   /**
-   * Lets this node's rounds on these keys share the turn (`ContendedKeyLock`) of a transaction.
-   * Otherwise the transaction's own reads would wait for its turn to end.
+   * Lets this node's rounds on these keys share a transaction's `ContendedKeyLock`.
+   * Otherwise the transaction's own reads would wait until that lock is released.
    * @returns a function that ends the sharing.
    */
   shareContendedLock(names: readonly string[]): () => void {
@@ -182,7 +182,7 @@ export class SerialCoordinator {
     }
   }
 
-  /** Whether a round on this key would have to wait for a turn, unless it unlocks. */
+  /** Whether a round on this key would have to wait for an advisory lock, unless it unlocks. */
   lacksContendedLock(key: Buffer): boolean {
     if (this.parts.contendedLocks?.()?.isContended(key) !== true) return false
     return !this.sharedLocks.has(key.toString('latin1'))
@@ -230,7 +230,7 @@ export class SerialCoordinator {
         } finally {
           lock?.end()
         }
-        // The wait for a turn replaces the backoff.
+        // The wait for the advisory lock replaces the backoff.
         if (end === 'refused' && lock === undefined && this.needsContendedLock(queue)) continue
         if (end === 'done') {
           // After a conflict, pause even on success, so that the other node gets its round through.
@@ -304,15 +304,15 @@ export class SerialCoordinator {
     const wrongClock = this.refusalFor({ isRepeat: false })
     if (wrongClock !== undefined) throw wrongClock
     const span = this.parts.tracing?.spanOf(key)?.child('lookup')
-    const electorate = this.parts.electorate(partition, span)
-    const look = new Look(electorate, key, this.roundPorts.stragglerWait, isEnough)
+    const acceptors = this.parts.acceptors(partition, span)
+    const look = new Look(acceptors, key, this.roundPorts.stragglerWait, isEnough)
     const limit = { dueMs: deadlineMs, dueIndex: -1, onDue: () => look.giveUp() }
     this.parts.time.refresh()
     if (deadlineMs !== Number.POSITIVE_INFINITY) this.deadlines.add(limit)
     const agreed = await look.run()
     this.deadlines.remove(limit)
     span?.end()
-    if (agreed !== undefined && electorate.onDecided !== undefined && isEnough === undefined) {
+    if (agreed !== undefined && acceptors.onDecided !== undefined && isEnough === undefined) {
       this.parts.onDecided?.(key, agreed.cell)
     }
     return agreed
@@ -328,7 +328,7 @@ export class SerialCoordinator {
     if (this.parts.isPurged?.(key))
       throw new CassioError('CASSIO_NO_KEYSPACE', 'the keyspace was purged')
     const trace = tracing && new (tracedRounds().RoundTrace)(tracing, queue.waiting)
-    const replicas = this.parts.electorate(partition, trace?.span)
+    const replicas = this.parts.acceptors(partition, trace?.span)
     const last = this.lastCells.take(name, replicas.version)
     const taken = last?.next ?? this.ballot()
     const ballot = Buffer.isBuffer(taken) ? taken : await taken

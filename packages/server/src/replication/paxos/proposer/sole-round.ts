@@ -80,12 +80,12 @@ export function advanceAlone(
   headers: SoleRoundPorts['headers'],
 ): { readonly done: Advance; readonly cells: readonly PlacedCell[] } {
   const { key, ballot, tasks, wallMs, shouldContinue, history, elements } = input
-  const fenceMs = newest === undefined ? sole.forgottenMs(partition, hash) : 0
+  const forgottenMs = newest === undefined ? sole.forgottenMs(partition, hash) : 0
   let others: readonly PlacedCell[] = []
   const done = advance({
     key,
     newest,
-    forgotten: fenceMs === 0 ? NEVER : forgottenBy(fenceMs),
+    forgotten: forgottenMs === 0 ? NEVER : forgottenBy(forgottenMs),
     ballot,
     tasks,
     wallMs,

@@ -1,6 +1,6 @@
 import type { Span, Tracing } from '../../../base/telemetry/tracing'
 import { type Acceptor, STEP_METHODS, type StepSink } from '../steps/step'
-import type { Electorate } from './electorate'
+import type { AcceptorSet } from './acceptor-set'
 import type { Job } from './key-queue'
 import type { RoundResult } from './round'
 
@@ -35,9 +35,9 @@ export class RoundTrace {
   }
 }
 
-/** Returns the same electorate, with a child of `span` for each step. */
-export function tracedElectorate(span: Span, electorate: Electorate): Electorate {
-  return { ...electorate, replicas: electorate.replicas.map((each) => tracedAcceptor(span, each)) }
+/** Returns the same acceptors, with a child of `span` for each step. */
+export function tracedAcceptorSet(span: Span, acceptors: AcceptorSet): AcceptorSet {
+  return { ...acceptors, replicas: acceptors.replicas.map((each) => tracedAcceptor(span, each)) }
 }
 
 function tracedAcceptor(span: Span, acceptor: Acceptor): Acceptor {

@@ -32,7 +32,7 @@ import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
  *
  *    0  u32  id
  *    4  u8   `Outcome`
- *    5  f64  `StepAnswer.fenceMs`
+ *    5  f64  `StepAnswer.forgottenMs`
  *   13       the cell or the stamp, if the outcome has one
  */
 const Request = Object.freeze({
@@ -44,7 +44,7 @@ const Request = Object.freeze({
   rest: 24,
 })
 const Has = Object.freeze({ ballot: 1, parent: 2 })
-const Answer = Object.freeze({ outcome: 4, fence: 5, rest: 13 })
+const Answer = Object.freeze({ outcome: 4, forgotten: 5, rest: 13 })
 const Outcome = Object.freeze({ nothing: 0, cell: 1, above: 2 })
 
 /** The stamps that each kind must have, and those that it may have. */
@@ -117,7 +117,7 @@ export function answerBytes({ above, cell }: StepAnswer): number {
 export function writeAnswer(target: Buffer, from: number, id: number, answer: StepAnswer): void {
   writeUint32(target, from + Reply.id, id)
   target[from + Answer.outcome] = outcomeOf(answer)
-  target.writeDoubleBE(answer.fenceMs, from + Answer.fence)
+  target.writeDoubleBE(answer.forgottenMs, from + Answer.forgotten)
   const body = answer.above ?? answer.cell
   if (body !== undefined) put(body, target, from + Answer.rest)
 }
@@ -127,16 +127,16 @@ export function readAnswer(source: Buffer, from: number, to: number): StepAnswer
   const at = from + Answer.rest
   if (at > to) return undefined
   const outcome = source[from + Answer.outcome]!
-  const fenceMs = source.readDoubleBE(from + Answer.fence)
-  if (!Number.isSafeInteger(fenceMs) || outcome > Outcome.above) return undefined
+  const forgottenMs = source.readDoubleBE(from + Answer.forgotten)
+  if (!Number.isSafeInteger(forgottenMs) || outcome > Outcome.above) return undefined
   if (outcome === Outcome.above) {
     return to - at === STAMP_BYTES ? refusalAbove(copyOfStamp(source, at)) : undefined
   }
   const hasCell = outcome === Outcome.cell
   if (hasCell ? cellFault(source, at, to) !== undefined : at !== to) return undefined
-  if (outcome === Outcome.nothing && fenceMs === 0) return TAKEN
+  if (outcome === Outcome.nothing && forgottenMs === 0) return TAKEN
   const answer = new StepAnswer()
-  answer.fenceMs = fenceMs
+  answer.forgottenMs = forgottenMs
   if (hasCell) answer.cell = source.subarray(at, to)
   return answer
 }

@@ -84,7 +84,7 @@ export class StepAnswer {
   /** May be a view of the store's memory, so it is valid only during `StepSink.onAnswer`. */
   cell: Buffer | undefined = undefined
   /** For a prepare: the replica may have purged tombstones of the key up to this time. */
-  fenceMs = 0
+  forgottenMs = 0
 }
 
 /** The answer of a replica that has taken a cell. */

@@ -41,7 +41,7 @@ function giverIn(cluster: SimulatedCluster): number {
   return NODES.find((node) => giverFor(node) === undefined)!
 }
 
-/** Asks for a turn, and never ends it. */
+/** Asks for an advisory lock, and never releases it. */
 function askIn(cluster: SimulatedCluster, node: number): Promise<boolean> {
   return partsOf(cluster, node).serial.home.contendedLocks.ask(KEYS, 60_000).begun
 }
@@ -66,13 +66,13 @@ async function contend(
   return done
 }
 
-test('turns: six nodes run more transactions than fit into their time: many commit', async () => {
+test('advisory locks: six nodes run more transactions than fit into their time: many commit', async () => {
   await withScene(async (_, cluster) => {
     expect(await contend(cluster, NODES, 6, (parts) => growBoth(parts, 5_000))).toBeGreaterThan(7)
   }, WIDE)
 })
 
-test('turns: each node runs transactions and single rounds on a key: all commit', async () => {
+test('advisory locks: each node runs transactions and single rounds on a key: all commit', async () => {
   await withScene(async (_, cluster) => {
     const both = (parts: Internal) =>
       Promise.all([growBoth(parts, 60_000), growFirst(parts, 60_000)])
@@ -85,7 +85,7 @@ test('turns: each node runs transactions and single rounds on a key: all commit'
   }, WIDE)
 })
 
-test('turns: a node that has one is lost: the others commit', async () => {
+test('advisory locks: a node that has one is lost: the others commit', async () => {
   await withScene(async (_, cluster) => {
     const lost = NODES.find((node) => node !== giverIn(cluster))!
     const others = NODES.filter((node) => node !== lost)
@@ -96,7 +96,7 @@ test('turns: a node that has one is lost: the others commit', async () => {
   }, WIDE)
 })
 
-test('turns: the node that gives them is lost: those that wait get them from the next one', async () => {
+test('advisory locks: the node that grants them is lost: those that wait get them from the next one', async () => {
   await withScene(async (_, cluster) => {
     const giver = giverIn(cluster)
     noteContended(cluster)
@@ -112,7 +112,7 @@ test('turns: the node that gives them is lost: those that wait get them from the
 })
 
 test.each([0, 1])(
-  'turns: a transaction declares %d of two contended keys: it takes one turn for both',
+  'advisory locks: a transaction declares %d of two contended keys: it takes one lock for both',
   async (count) => {
     await withScene(async (_, cluster) => {
       noteContended(cluster)
@@ -126,7 +126,7 @@ test.each([0, 1])(
   },
 )
 
-test('turns: a datacenter is cut off while its nodes wait: only one turn is lost', async () => {
+test('advisory locks: a datacenter is cut off while its nodes wait: only one lock is lost', async () => {
   const datacenters = { east: 2, north: 2, west: 2 }
   const node = { home: 'east,north,west' }
   await withScene(
@@ -138,14 +138,14 @@ test('turns: a datacenter is cut off while its nodes wait: only one turn is lost
       for (const each of [...nodes, ...nodes]) void askIn(cluster, each)
       await cluster.advance(200)
       cluster.cutDatacenter(lost)
-      // The first turn has begun, and runs out after about 4 s.
+      // The first lock was granted, and runs out after about 4 s.
       expect(await cluster.run(askIn(cluster, giver), 7_000)).toBe(true)
     },
     { ...WIDE, datacenters, node },
   )
 })
 
-test('turns: the home shrinks to one datacenter: its keys no longer count as contended', async () => {
+test('advisory locks: the home shrinks to one datacenter: its keys no longer count as contended', async () => {
   await withScene(async (_, cluster) => {
     const { home } = partsOf(cluster, 1).serial
     noteContended(cluster)
@@ -155,7 +155,7 @@ test('turns: the home shrinks to one datacenter: its keys no longer count as con
   }, WIDE)
 })
 
-test('turns: the home is one datacenter: no node asks for one', async () => {
+test('advisory locks: the home is one datacenter: no node asks for one', async () => {
   await withScene(async (_, cluster) => {
     const take = jest.spyOn(ContendedLockQueue.prototype, 'take')
     expect(await contend(cluster, [0, 1, 2], 3, (parts) => growBoth(parts, 5_000))).toBe(9)

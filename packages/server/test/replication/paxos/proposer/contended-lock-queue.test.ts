@@ -27,7 +27,7 @@ function open() {
   }
 }
 
-test('turn queue: requests share some keys: none overtakes an earlier one', async () => {
+test('advisory lock queue: requests share some keys: none overtakes an earlier one', async () => {
   const { queue, take, answered } = open()
   take('a', 1, 1)
   take('b', 1, 2)
@@ -41,7 +41,7 @@ test('turn queue: requests share some keys: none overtakes an earlier one', asyn
   expect(await answered()).toEqual(['c waited'])
 })
 
-test('turn queue: a wait or a turn runs out: the next request begins', async () => {
+test('advisory lock queue: a wait or a lock runs out: the next request begins', async () => {
   const { queue, take, expire, answered } = open()
   take('a', 1)
   take('b', 1, 2)

@@ -43,7 +43,7 @@ function drawAnswer(random: SeededRandom): StepAnswer {
   if (random.chance(0.2)) return refusalAbove(random.bytes(STAMP_BYTES))
   const cell = cellOf(random, Buffer.from('k'))
   const fields = random.pick([{}, { cell }])
-  return Object.assign(new StepAnswer(), fields, { fenceMs: random.pick([0, 2 ** 45]) })
+  return Object.assign(new StepAnswer(), fields, { forgottenMs: random.pick([0, 2 ** 45]) })
 }
 
 function frameOf(bytes: number, write: (frame: Buffer) => void): Buffer {

@@ -10,7 +10,7 @@ import {
 } from './datacenter-survey'
 import { type PlanFacts, parseRequest, usesDatacenters } from './plan/plan-input'
 
-export interface InquiryParts {
+export interface FactSources {
   readonly settings: Pick<NodeSettings, 'moveBytesPerSecondMax' | 'remoteBytesPerSecondMax'>
   readonly membership: Membership
   readonly loads: MemberLoads
@@ -18,24 +18,24 @@ export interface InquiryParts {
   readonly keyspaceSizes: () => Promise<ReadonlyMap<number, number>>
 }
 
-export interface Inquiry {
+export interface GatheredFacts {
   readonly facts: PlanFacts
-  /** Empty if all members are in one datacentre. */
+  /** Empty if all members are in one datacenter. */
   readonly answers: readonly SurveyAnswer[]
 }
 
 /**
  * Gets what a plan needs from the members: their loads, the sizes of the keyspaces, and how they
- * see other datacentres.
+ * see other datacenters.
  *
  * @throws CassioError if the request is malformed, needs a higher feature level, or gives up a
- * datacentre that answers.
+ * datacenter that answers.
  */
-export async function inquire(
-  { settings, membership, loads, keyspaceSizes }: InquiryParts,
+export async function gatherFacts(
+  { settings, membership, loads, keyspaceSizes }: FactSources,
   survey: DatacenterSurvey,
   requested: MembersRequest,
-): Promise<Inquiry> {
+): Promise<GatheredFacts> {
   const { features } = membership
   const view = membership.view!
   const { members, scheme, keyspaces } = view.map

@@ -15,7 +15,7 @@ import type { StepSender } from '../steps/step-sender'
 import type { Hedges, Spares } from './hedges'
 
 /** The replicas that decide on a key: its Paxos acceptors. */
-export interface Electorate {
+export interface AcceptorSet {
   readonly epoch: number
   /** The version of the partition's row in the cluster map. It changes with the replicas. */
   readonly version: number
@@ -41,7 +41,7 @@ export interface Electorate {
 }
 
 /** The replicas that a round calls in a cluster with datacenters. */
-export interface HomeElectors {
+export interface HomeAcceptors {
   readonly seats: readonly number[]
   /** Its bits are indexes into `seats`. */
   readonly quorum: ReplicaQuorum
@@ -54,10 +54,10 @@ export interface HomeElectors {
 }
 
 interface Home {
-  electorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeElectors
+  acceptorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeAcceptors
 }
 
-export interface ElectorateParts {
+export interface AcceptorSetParts {
   readonly sender: Pick<StepSender, 'acceptorAt'>
   readonly hints: Pick<Hints, 'keep'>
   readonly hedges: Hedges
@@ -70,13 +70,13 @@ export interface ElectorateParts {
  * @param level For callers that only read, and wait for more replicas than a round does.
  * @throws CassioError CASSIO_UNAVAILABLE if too few are live.
  */
-export function electorateOf(
+export function acceptorSetOf(
   view: ClusterView,
   partition: number,
-  { sender, hints, hedges, tuning }: ElectorateParts,
+  { sender, hints, hedges, tuning }: AcceptorSetParts,
   home: Home | undefined,
   level: ConsistencyCode = ConsistencyLevel.QUORUM,
-): Electorate {
+): AcceptorSet {
   const row = view.rowOf(partition)
   const { present, joint } = quorumOf(row, ConsistencyLevel.QUORUM)
   const liveReplicas = view.liveAmong(row.targets)
@@ -96,7 +96,7 @@ export function electorateOf(
   // A replica that is still copying the partition needs no hints: it is compared with the others
   // before it counts.
   const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
-  const inHome = (row.scheme ?? row.move?.scheme) && home!.electorsOf(view, partition, level)
+  const inHome = (row.scheme ?? row.move?.scheme) && home!.acceptorsOf(view, partition, level)
   const seats = inHome?.seats ?? row.targets
   const isCalm =
     row.move === undefined &&
