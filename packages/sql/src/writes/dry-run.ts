@@ -33,7 +33,10 @@ export interface WriteRequest {
   readonly deadline: Deadline
 }
 
-/** A key as read from the cluster. It overrides the view's version, stamped `viewStamp`. */
+/**
+ * A key as read from the cluster after a conflict, or because a dry run needed it. It overrides the
+ * view's version of the key, which had the stamp `viewStamp`.
+ */
 export interface Correction extends FoundKey {
   readonly viewStamp: StampText | undefined
   /** When the read finished. */
@@ -44,7 +47,7 @@ export interface DryRun {
   readonly results: SqlWriteResult[]
   /** The keys to write: first the rows, then UNIQUE claims and sequences. */
   readonly touched: TouchedKey[]
-  /** If set, the run has no result, and must be repeated once these needs are met. */
+  /** If set, the run has no result. The caller must do these reads, and repeat the run. */
   readonly lacks?: MissingReads
 }
 
@@ -67,14 +70,16 @@ class TooStale {
 }
 
 /**
- * Runs the statements of a write on the view, records the rows that they change, and rolls back.
+ * Runs the statements of a write on the view (the local SQLite copy of the tables), records the
+ * rows that they change, and rolls back. `Writer` then commits these rows to the cluster.
  *
  * All of this is one synchronous step, including the lookup of the rows' stamps. A stamp that was
  * looked up later could belong to a version that the statements never saw, and the commit would
  * then overwrite that version.
  *
- * The rows come from SQLite's pre-update hook. A changeset of the session extension would omit an
- * UPDATE that changes nothing in the view, and that update would be lost if the view is stale.
+ * The changed rows come from SQLite's pre-update hook. A changeset of SQLite's session extension
+ * would omit an UPDATE that changes nothing in the view, and that update would be lost if the view
+ * is stale.
  */
 export function dryRun(
   statements: Statements,
@@ -84,7 +89,7 @@ export function dryRun(
 ): DryRun {
   const { db, tables } = statements.view
   const changed = new Map<string, ChangedRow>()
-  /** The keys that a correction has overridden, each with whether its value is now skipped. */
+  /** For each key that a correction has overridden: whether the view skips the new value. */
   const replaced = new Map<string, boolean>()
   let runningSql = ''
   const onChange = (name: string, valueAt: (column: number) => SqlValue, isDelete: boolean) => {
@@ -126,7 +131,8 @@ export function dryRun(
   db.run('BEGIN')
   try {
     const colliding = showCorrections(tables, current, replaced)
-    // The corrections were read at different times, or a row in the view is stale. Reread both.
+    // Two rows break a UNIQUE: the corrections were read at different times, or a row in the view
+    // is stale. Read both rows again.
     if (colliding.length > 0) return lacking(colliding, ports.clock.monotonicMs())
     if (current.size > 0) db.run('SAVEPOINT statements')
     const runAll = () => request.statements.map(runOne)
@@ -166,8 +172,9 @@ function lacking(names: readonly string[], currentMs?: number): DryRun {
 }
 
 /**
- * A value that the view skips may be a valid row under a schema that has not arrived yet. So a
- * write may replace it only after reading it, once the view is current up to that read.
+ * The view skips values that are not valid rows. Such a value may be valid under a schema that has
+ * not arrived yet. So a write may replace the value only after reading it from the cluster, and
+ * once the view is current up to that read.
  * @returns what the run still lacks for that, if anything.
  */
 function proveSkipped(
@@ -182,9 +189,10 @@ function proveSkipped(
 }
 
 /**
- * Requires a view so current that a statement misses no row of a table with a UNIQUE. It could miss
- * a row that is skipped until another row's update arrives, or a row that predates a new UNIQUE and
- * so has no claim.
+ * Checks that the view is current enough for a statement on a table with a UNIQUE. A stale view
+ * could make the statement miss a row that is skipped as a duplicate until another row's update
+ * arrives. The statement could also miss a row that is older than a new UNIQUE, and so has no claim
+ * (the key that reserves a unique value).
  * @throws TooStale.
  */
 function checkCurrent(
@@ -201,8 +209,8 @@ function checkCurrent(
 }
 
 /**
- * Applies corrections. `replaced` gets each overridden key, and whether it is now skipped.
- * @returns the keys of the rows that cannot be shown together, because of a UNIQUE.
+ * Puts the corrections into the view's tables, and records their keys in `replaced`.
+ * @returns the keys of the rows that cannot be in a table together, because of a UNIQUE.
  */
 function showCorrections(
   tables: Tables,
@@ -266,11 +274,11 @@ function touchedOf(
 }
 
 /**
- * A row that the view skips as a duplicate is not in SQLite's table. So SQLite finds its primary
- * key free, and may even pick it for a new row. Only a REPLACE that names the key may overwrite it.
+ * Whether a statement has the mode REPLACE, and does not leave the primary key to SQLite.
+ *
+ * Only such a statement may overwrite a row that the view skips as a duplicate. That row is not in
+ * SQLite's table, so SQLite finds its primary key free, and may even pick that key for a new row.
  */
-
-/** Whether a statement has the mode REPLACE, and does not leave the primary key to SQLite. */
 function replacesByKey(sql: string, { key, columns }: Table): boolean {
   const tokens = tokenizeSql(sql)
   const into = tokens.findIndex(({ text, depth }) => text === 'INTO' && depth === 0)

@@ -34,20 +34,24 @@ const CONFLICTS_WITHOUT_PAUSE = 2
 const PAUSE_MS_MAX = 100
 
 /**
- * Turns statements into a transaction of the cluster.
+ * Runs SQL statements that write, as an optimistic transaction of the cluster. The statements run
+ * on the *view*, the local SQLite copy of the tables, which may lag behind the cluster.
  *
- * 0. Wait until the view has every write that was acknowledged before this one began. Otherwise a
- *    statement could miss a row, or be refused because of one that is gone, and step 2 would not
- *    notice: it checks only the rows that are changed.
- * 1. Run them as a dry run. This gives the new rows, and the stamps of those that they replace.
- * 2. Commit the rows, on the condition that their keys still have these stamps. Nothing is read
- *    first, so a single row is one atomic operation.
- * 3. If a stamp differs, read the keys, and go back to 1 with these rows in place of the view's.
+ * 0. Wait until the view has every write that was acknowledged before this write began. Otherwise a
+ *    statement could miss a row, or be refused because of a deleted row. Step 2 would not notice,
+ *    because it checks only the rows that are changed.
+ * 1. Run the statements on the view, and roll them back (`dry-run.ts`). This gives the new rows,
+ *    and the stamps of the rows that they replace.
+ * 2. Commit the new rows to the cluster, on the condition that their keys still have these stamps.
+ *    Nothing is read first, so a single row costs one atomic operation.
+ * 3. If a stamp differs, read the keys from the cluster. Repeat from step 1, with the rows that
+ *    were read in place of the view's rows.
  * 4. Read the new stamp of one key, and wait until the view has the write.
  *
  * UNIQUE and AUTOINCREMENT add keys to the same transaction: see `claims.ts` and `sequence.ts`.
  *
- * Writes of this view that change the same key take turns, since all but one would lose step 2.
+ * Writes of this view that change the same key run one at a time (`KeyWriteLocks`). If they ran
+ * together, all but one would fail in step 2.
  */
 export class Writer {
   /** Locks the keys of a write from step 2 to step 4. */
@@ -131,7 +135,10 @@ export class Writer {
     }
   }
 
-  /** Reads keys into `corrections`. For a UNIQUE claim, then also reads the row that it names. */
+  /**
+   * Reads keys into `corrections`. A key that claims a UNIQUE value names the row that has the
+   * value, and that row is read too.
+   */
   private async read(
     names: readonly string[],
     viewStamps: readonly (StampText | undefined)[],

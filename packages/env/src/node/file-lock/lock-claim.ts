@@ -1,17 +1,19 @@
 /**
- * The text that a process writes into a lock file: its pid; on Linux the boot id and start time,
- * which identify the process even if its pid is used again; and `ID,SCOPE,HOST`. The id names its
- * sign of life (`lock-heartbeat.ts`). The scope says among which processes the pid is unique. The
- * host is for people.
+ * A *claim* is the line that a process writes into a lock file: `PID START ID,SCOPE,HOST`.
  *
- * Earlier releases wrote only an id as the third word, and read only the first two.
+ * - START is the boot id and the process's start time on Linux, and `-` elsewhere. It identifies
+ *   the process even if its pid is used again.
+ * - ID names the file that shows that the process is alive (`lock-heartbeat.ts`).
+ * - SCOPE says among which processes the pid is unique. HOST is for error messages.
+ *
+ * Earlier releases wrote only an id as the third word, and read only the first two words.
  */
 import { readlink } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { bootId, pidExists, startOf } from '../process/proc-files'
 
 export interface Claim {
-  /** 0 if the text is not a claim: a power cut has torn it, or it is just being written. */
+  /** 0 if the text is incomplete, because of a power cut or because it is being written. */
   readonly pid: number
   readonly start: string
   /** The remaining fields are undefined in claims of earlier releases. */
@@ -44,14 +46,14 @@ export async function isInPidScope(claim: Claim): Promise<boolean> {
 export function runsHere(claim: Claim): boolean {
   if (claim.pid === 0 || !pidExists(claim.pid)) return false
   const start = startOf(claim.pid)
-  // The start time is unknown on this system or hidden from us, so the pid alone decides.
+  // If either start time is unknown, the pid alone decides.
   if (start === undefined || claim.start === '-') return true
   return start === claim.start
 }
 
 /**
- * Identifies the processes that can look each other up by pid: those of the same boot and pid
- * namespace, or without /proc those of the same host.
+ * Identifies the group of processes that can look each other up by pid. They share a boot and a pid
+ * namespace. On systems without /proc, they share a host name.
  */
 async function ownPidScope(): Promise<string> {
   try {

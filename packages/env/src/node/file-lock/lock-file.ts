@@ -1,25 +1,26 @@
 /**
- * A lock that ends with its owner. It is a file that contains the owner's claim (`lock-claim.ts`).
+ * A lock between processes, which is freed when its owner dies. It uses two files. The *lock file*
+ * contains the owner's *claim*, a line that identifies the process (`lock-claim.ts`). The owner's
+ * *sign* is a file that shows that the process is alive, even to other containers and hosts
+ * (`lock-heartbeat.ts`). Owners of earlier releases have no sign; only their pid is checked.
  *
- * The file always appears complete: the claim is written to another file, which is then linked to
- * the path of the lock, or renamed to replace a dead owner's file. Replacing a dead owner's file
- * needs a second lock of the same kind. So if several processes find the same dead owner, one of
- * them replaces it and the others are refused.
- *
- * An owner's sign of life (`lock-heartbeat.ts`) shows whether it is alive, also to other containers
- * and hosts. Owners of earlier releases have no such sign; only their pid is checked.
+ * The lock file always appears complete: the claim is written to a draft file, which is then linked
+ * to the lock's path, or renamed to replace a dead owner's file. Replacing a dead owner's file
+ * needs a second lock of the same kind, the *takeover lock*. So if several processes find the same
+ * dead owner, one of them replaces it and the others are refused.
  *
  * A cleanup job may delete the lock file of a live owner. So a process acquires the lock in four
  * steps:
  *
  * 1. Put its claim into the lock file.
- * 2. Look for signs of life of other owners. If there is one, give up.
- * 3. Mark its own sign: this process is the owner.
+ * 2. Look for the sign of another live owner. If there is such a sign, give up.
+ * 3. Mark its own sign as that of the owner.
  * 4. Check that the lock file still contains its claim.
  *
- * Only one process can pass. Suppose that another one passed step 4 before us. If our claim was
- * older than its check, the lock file no longer contained our claim at that time; and as no process
- * claims twice, our step 4 fails. If our claim was newer, our step 2 finds the mark of its step 3.
+ * Only one process can pass all steps. Suppose that process A passes step 4 before process B. If B
+ * wrote its claim before A's check, then A's claim had replaced B's by that time. No process claims
+ * twice, so B fails step 4. If B wrote its claim after A's check, then B's step 2 finds the mark
+ * that A made in step 3.
  *
  * An owner checks both files regularly, and restores them if they were deleted. An owner that was
  * paused for long restores nothing: another process may have used the directory and left again.
@@ -61,7 +62,10 @@ const wholeAfterMs = 100
  * write its claim.
  */
 const unwrittenMsMax = 60_000
-/** How many beats to wait for an owner to restore its lock file. Earlier releases never do. */
+/**
+ * How many heartbeats to wait for an owner to restore its lock file. Earlier releases never restore
+ * it.
+ */
 const beatsToRestore = 2
 
 export interface FileLock extends DiskLock {
@@ -82,9 +86,10 @@ export interface LockFiles {
 }
 
 /**
- * The guard for the owner's other threads, which have no lease and keep running while the main
- * thread is stopped in a debugger. The lock is lost only if both the claim and the sign are gone: a
- * new owner removes both before it uses any file, while a cleanup job may have deleted just one.
+ * Does the job of `FileLock.guard` in the owner's other threads. They have no lease, and keep
+ * running while the main thread is stopped in a debugger. The lock is lost only if both the claim
+ * and the sign are gone: a new owner removes both before it uses any file, while a cleanup job may
+ * have deleted just one of them.
  * @throws Error with code 'ELOCKED'
  */
 export function checkNotTaken({ path, claim, sign }: LockFiles): void {
@@ -192,8 +197,9 @@ class LockFile implements FileLock {
     this.checkLease()
     if (isHeld && !isSignGone) return
     const other = isHeld ? undefined : await readClaim(this.path)
-    // If our sign was deleted, any process that has claimed the lock may have acquired it. If not,
-    // only a process of an earlier release can have acquired it.
+    // Another process has written its claim. If our sign was deleted, that process may have
+    // acquired the lock. If our sign exists, step 2 stops all processes except those of earlier
+    // releases.
     if (other !== undefined && (isSignGone || (await this.claimant.isOwner(this.path, other)))) {
       this.lose()
       return
@@ -206,7 +212,7 @@ class LockFile implements FileLock {
 
 /** A process that tries to acquire a lock, including the further locks that this may need. */
 class Claimant {
-  /** Signs already seen to be silent, so that rechecking a dead owner does not wait again. */
+  /** The signs whose heartbeat has stopped, so that rechecking a dead owner does not wait again. */
   private readonly stopped = new Map<string, string>()
 
   constructor(
@@ -240,9 +246,9 @@ class Claimant {
   }
 
   /**
-   * Whether the lock file has our claim, and no process is about to replace it. Call it after a
-   * beat. A challenger first takes the takeover lock, and then reads our sign's counter. So either
-   * the challenger sees our beat, or we see its takeover lock, or we see its claim.
+   * Whether the lock file has our claim, and no process is about to replace it. Call this after a
+   * heartbeat. A challenger first takes the takeover lock, and then reads our sign's counter. So
+   * either the challenger sees our heartbeat, or we see its takeover lock, or we see its claim.
    */
   isUnchallenged(path: string): boolean {
     return !existsSync(takeoverPath(path)) && hasClaim(path, this.claim)
@@ -304,7 +310,7 @@ class Claimant {
       if (!name.startsWith(prefix)) continue
       const owner = await readClaim(left)
       if (owner === undefined) continue
-      // A live process may be about to write its claim into a file without a pid.
+      // A file without a pid may belong to a live process that is about to write its claim.
       const isAlive = owner.pid === 0 ? !(await isOld(left)) : await this.isAlive(left, owner)
       if (isAlive) continue
       await removeSignOf(left, owner)
@@ -327,7 +333,7 @@ class Claimant {
       if (systemCode(error) === 'EEXIST') return false
       throw error
     }
-    // If we were slow to write, another process may have taken the claim for torn and replaced it.
+    // If the write was slow, another process may have replaced our claim because it was incomplete.
     return (await readIfExists(path)) === this.claim
   }
 

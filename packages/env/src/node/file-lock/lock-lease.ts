@@ -1,19 +1,20 @@
 /**
  * Keeps a paused owner from writing after another process has taken its lock.
  *
- * Without a lock of the system, others cannot tell a paused owner from a dead one. They replace it
- * when its counter (`lock-heartbeat.ts`) has not changed for `silenceMs`. So the owner calls `check`
- * before and after each change of a file:
+ * Without an operating-system lock, other processes cannot tell a paused owner from a dead owner.
+ * They watch a counter that the owner raises at every *beat* (`lock-heartbeat.ts`), and take the
+ * lock when the counter has not changed for `silenceMs`. So each beat gives the owner a lease of
+ * half that time, and the owner calls `check` before and after each change of a file:
  *
- * - While its beats have followed each other within half of that time, and the last one is as
- *   recent, no process can have seen such a silence. The check only reads the clocks.
+ * - If each beat came within the previous lease, and the last lease still runs, no process can have
+ *   seen the counter stand still for `silenceMs`. The check then only reads the clocks.
  * - Otherwise the lease has lapsed, and the owner must prove that it still has the lock.
  *
  * If the check after a write passes, no other process had the lock when the write was done, so the
- * next owner will read it. A pause after that check does no harm.
+ * next owner will read that write. A pause after that check does no harm.
  *
- * Each clock may miss a pause: the monotonic one stops while Linux sleeps, and the wall clock can
- * be set back. So the lease lapses by either.
+ * Each clock may miss a pause: the monotonic clock stops while Linux sleeps, and the wall clock can
+ * be set back. So the lease lapses as soon as either clock says so.
  */
 
 import type { Clock } from '../../ports/clock'

@@ -1,8 +1,9 @@
 import { type Ports, type Tuning, tuningOf } from '@cassiopeia/env'
 
 /**
- * The shortcuts of a node, which the option `shortcutsOff` switches off.
- * docs/internals/architecture.md says what each shortcut does, and how much it must save.
+ * A shortcut is a faster second implementation of some work, for a common case. The option
+ * `shortcutsOff` switches shortcuts off by name. docs/internals/architecture.md says what each
+ * shortcut does, and how much it must save.
  */
 export const SHORTCUTS = [
   // Plain operations
@@ -59,7 +60,7 @@ export function usesShortcut(ports: Pick<Ports, 'tuning'>, shortcut: Shortcut): 
   return tuningOf(ports).uses(shortcut)
 }
 
-/** Returns ports on which the named shortcuts are off. */
+/** Returns a copy of `ports` for which `usesShortcut` is false for the named shortcuts. */
 export function withoutShortcuts(ports: Ports, names: readonly string[]): Ports {
   if (names.length === 0) return ports
   const given = tuningOf(ports)

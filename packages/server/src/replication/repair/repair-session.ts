@@ -12,35 +12,37 @@ import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan
 const PASSES_MAX = 4
 
 /**
- * Compares some partitions between their replicas. This node leads the comparison:
+ * A repair session: compares the replicas of some partitions, and makes them equal. This node leads
+ * the comparison:
  *
  * 1. `begin`: every replica raises the repair cutoff of each partition to `cutoffMs`. From now on
  *    it refuses writes and hints with stamps up to the cutoff.
  * 2. The replicas' digests are compared: `paged-comparison.ts`, or `whole-comparison.ts` while
- *    earlier releases may be members.
- * 3. Where they differ, the newest versions are copied, and step 2 is repeated.
+ *    nodes of earlier releases may be members.
+ * 3. Where the digests differ, the newest versions are copied, and step 2 is repeated.
  * 4. `prepare`: every replica makes its repair cutoff and its data durable. A replica that has
  *    restarted since step 1 refuses, because it may have lost the repair cutoff.
- * 5. `commit`: the replicas learn that the partition is proven up to the cutoff.
+ * 5. `commit`: the replicas learn that the partition is *proven* up to the cutoff: they agree on
+ *    all cells up to that stamp, so older tombstones may be purged (`proof-rule.ts`).
  *
  * Invariants:
  *
- * - A partition is proven only if its last comparison found no difference up to the cutoff. Without
- *   all replicas, only steps 2 and 3 are done.
- * - A session that fails at any step leaves only true facts behind: higher repair cutoffs, and
+ * - A partition is proven only if its last comparison found no difference up to the cutoff. If a
+ *   replica is absent, no cutoff rises, and steps 4 and 5 are left out.
+ * - A session that fails at any step leaves only harmless effects: higher repair cutoffs, and
  *   copies of cells. So it can simply be repeated.
  *
  * Rejected: a grace period instead of steps 4 and 5. The passing of time does not prove that every
- * replica has a tombstone. `proof-rule.ts` says what a proof means, and why it holds.
+ * replica has a tombstone.
  *
  * While a partition moves (`isMove`), the session compares all keys (`paired-copy.ts`), copies the
- * differences once, and then hands over the promises to atomic operations (`moved-promises.ts`).
- * Between datacenters it finds the differences by step 2, so that not all keys cross the link.
+ * differences once, and then hands over the Paxos promises (`moved-promises.ts`). Between
+ * datacenters a move finds the differences by step 2, so that not all keys cross the link.
  */
 export class RepairSession {
   private readonly context: RepairContext
   private readonly generations = new Map<Participant, number>()
-  /** The replicas whose answer in step 1 shows that they know `repair-page`. */
+  /** The replicas whose answer in step 1 shows that they support the call `repair-page`. */
   private readonly paging = new Set<Participant>()
 
   constructor(own: Participant, plan: SessionPlan, watch: SessionWatch, sizes?: RepairLimits) {
@@ -102,7 +104,7 @@ export class RepairSession {
     }
   }
 
-  /** Runs a move's comparison. Equal partitions are not skipped: their promises must move too. */
+  /** Runs a move's comparison. Even equal partitions must hand over their Paxos promises. */
   private async move(all: readonly Work[]): Promise<void> {
     const { context } = this
     const { epoch, paged, relays } = context.plan
@@ -163,7 +165,7 @@ export class RepairSession {
       if (fullDue !== undefined) this.paging.add(participant)
       mine.forEach((work, i) => {
         work.provenMs = Math.max(work.provenMs, provenMs[i]!)
-        // Without all replicas a full comparison proves nothing, and would be due again and again.
+        // If a replica is absent, a full comparison proves nothing, so it would stay due for ever.
         work.isFull ||= (complete || isMove) && fullDue?.includes(work.partition) === true
         if (!isMove || salvaged?.includes(work.partition) !== true) return
         if (work.salvaged !== undefined) this.context.block(work, participant, DAMAGED)

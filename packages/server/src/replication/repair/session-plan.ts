@@ -6,29 +6,32 @@ export interface Blocker {
   readonly reason: string
 }
 
-/** The partitions to compare, with which replicas, and up to which stamp. */
+/** The input of a `RepairSession`: the partitions, their replicas, and the repair cutoff. */
 export interface SessionPlan {
   readonly epoch: number
   /** In rising order. */
   readonly partitions: readonly number[]
   /** The other replicas that take part, for each entry of `partitions`. */
   readonly others: readonly (readonly Participant[])[]
-  /** All replicas of all partitions take part. Only then can anything be proven. */
+  /**
+   * Whether all replicas of all partitions take part. Only then can a partition become *proven*:
+   * known to be equal on all replicas up to the cutoff (`proof-rule.ts`).
+   */
   readonly complete: boolean
   readonly cutoffMs: number
   /** The time at which expiry is judged: see `DigestRequest`. */
   readonly judgedMs?: number | undefined
   /**
-   * A node is becoming a replica of these partitions. Everything that one participant has is copied
-   * to all of them once, even if it is proven. Nothing becomes proven, and no repair cutoff rises.
-   * All keys are compared, because digests leave out the newest cells, and would make every replica
-   * write its memory to tables. With `paged`, pages of digests find the differences, which costs
-   * less between datacenters.
+   * Set if a node is becoming a replica of these partitions. Every cell that one participant has is
+   * copied to the others once, even if it is proven. Nothing becomes proven, and no repair cutoff
+   * rises. The session compares all keys, because digests leave out the newest cells, and would
+   * make every replica flush its memtables. If `paged` is set, digests find the differences
+   * instead, which costs less between datacenters.
    */
   readonly isMove?: boolean
   /**
-   * Present from `FeatureLevel.partialRepair` on. Digests then come in pages, and skip the proven
-   * cells unless a replica needs a full comparison, or `isFullDue` says so.
+   * Present from `FeatureLevel.partialRepair` on. Digests then come in pages. They skip the cells
+   * that are already proven, unless a replica or `isFullDue` asks for a full comparison.
    */
   readonly paged?: { isFullDue(partition: number, provenMs: number): boolean } | undefined
   /** Present in a cluster with datacenters. It needs `paged`. */
@@ -53,7 +56,7 @@ export interface PartitionOutcome {
    */
   readonly state: 'verified' | 'compared' | 'blocked'
   readonly blockers: readonly Blocker[]
-  /** Whether only the cells above the proof were compared. */
+  /** Whether the comparison skipped the cells that were already proven. */
   readonly isPartial?: boolean
 }
 
@@ -61,9 +64,9 @@ export interface PartitionOutcome {
 export interface SessionWatch {
   onDiffered(partitions: number): void
   onCopied(cells: number, bytes: number): void
-  /** This many keys were copied because only some replicas had a cell above the cutoff. */
+  /** Counts the keys that were copied because only some replicas had a cell above the cutoff. */
   onOvertaken?(keys: number): void
-  /** This many versions of keys were hashed, or compared one by one. */
+  /** Counts the versions of keys that were hashed, or compared one by one. */
   onCompared?(keys: number): void
   /** Called between pages of digests; may delay the session. @returns false to stop it. */
   mayContinue?(): Promise<boolean>

@@ -7,12 +7,14 @@ import { ANSWER_MS, askReplica, Step, StepAnswer, StepKind } from '../steps/step
 import { isCell, isKey } from '../steps/step-format'
 
 /**
- * Below `FeatureLevel.paxosSteps`, a step travels as a call, as in the releases up to 0.4.0. The
- * fields mean what those of `Step` and `StepAnswer` do.
+ * Below `FeatureLevel.paxosSteps`, a Paxos request (`Step`) travels as a general call, as in the
+ * releases up to 0.4.0. The fields have the same meaning as in `Step` and `StepAnswer`.
  *
- * Those releases also try two ways to send fewer bytes, and let a replica decline both:
+ * Those releases have two optimizations that save bytes. A replica may decline both, and this node
+ * always does:
  *
- * - A prepare or a look may name a cell that the caller has. This node returns its cell anyway.
+ * - A prepare or a look (a read without a ballot) may name a cell that the caller has, so that the
+ *   replica need not return it. This node returns its cell anyway.
  * - 'serial-accept-change' brings a large cell as its difference from an earlier cell. This node
  *   answers that it lacks the earlier cell, so the caller sends the whole cell.
  */

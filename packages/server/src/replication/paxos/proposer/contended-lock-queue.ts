@@ -45,7 +45,7 @@ export class ContendedLockQueue implements ContendedLockPeer {
   constructor(private readonly timers: Timers) {}
 
   /**
-   * @param isLost Whether the caller's node is lost. Its lock then expires as soon as it is granted.
+   * @param isLost Whether the caller's node is lost. Its lock then expires when it is granted.
    *   Otherwise each request of a lost datacenter would delay all others for `holdMs`.
    */
   async take(call: ContendedLockCall, isLost = () => false): Promise<ContendedLockAnswer> {

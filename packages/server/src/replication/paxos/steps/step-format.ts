@@ -17,12 +17,13 @@ import { copyOfStamp } from '../../replica/promises'
 import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
 
 /**
- * STEP begins like CALL, and shares its ids. A step that fails is answered by FAULT.
+ * The wire format of Paxos requests (`Step`) and their answers. The message STEP begins like CALL,
+ * and both take their ids from the same sequence. A step that fails is answered by FAULT.
  *
  *    0  u32  id
  *    4  f64  deadline, by the receiver's monotonic clock
  *   12  u8   `StepKind`
- *   13  u8   which stamps follow: 1 ballot, 2 parent
+ *   13  u8   flags for the stamps that follow: 1 `Step.ballot`, 2 `Step.parent`
  *   14  u32  epoch
  *   18  u32  partition
  *   22  u16  bytes of the key; 0 if a cell follows, which contains the key
@@ -33,7 +34,7 @@ import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
  *    0  u32  id
  *    4  u8   `Outcome`
  *    5  f64  `StepAnswer.forgottenMs`
- *   13       the cell or the stamp, if the outcome has one
+ *   13       `StepAnswer.cell` or `StepAnswer.above`, as the outcome says
  */
 const Request = Object.freeze({
   kind: 12,
@@ -47,7 +48,7 @@ const Has = Object.freeze({ ballot: 1, parent: 2 })
 const Answer = Object.freeze({ outcome: 4, forgotten: 5, rest: 13 })
 const Outcome = Object.freeze({ nothing: 0, cell: 1, above: 2 })
 
-/** The stamps that each kind must have, and those that it may have. */
+/** For each kind of step: the flags of the stamps that it must have, and that it may have. */
 const STAMPS: readonly (readonly [required: number, allowed: number] | undefined)[] = Object.assign(
   [],
   {
@@ -62,7 +63,7 @@ export function stepBytes(step: Step): number {
   return Request.rest + stampsBytes(stampsOf(step)) + (step.cell ?? step.key).length
 }
 
-/** Fills `stepBytes` bytes. */
+/** Encodes a step. The target needs `stepBytes(step)` bytes of space at `from`. */
 export function writeStep(
   target: Buffer,
   from: number,
@@ -113,7 +114,7 @@ export function answerBytes({ above, cell }: StepAnswer): number {
   return Answer.rest + ((above ?? cell)?.length ?? 0)
 }
 
-/** Fills `answerBytes` bytes. */
+/** Encodes an answer. The target needs `answerBytes(answer)` bytes of space at `from`. */
 export function writeAnswer(target: Buffer, from: number, id: number, answer: StepAnswer): void {
   writeUint32(target, from + Reply.id, id)
   target[from + Answer.outcome] = outcomeOf(answer)
