@@ -603,7 +603,7 @@ export class CassioClient {
    * deleted or stay.
    * @returns how many keys were deleted.
    * @throws CassioError as `del` does; CASSIO_INVALID for an empty prefix: use `deleteAll`;
-   *   CASSIO_FORBIDDEN, before any delete, if the user may read a key with it but not write it.
+   *   CASSIO_FORBIDDEN, before any delete, if the user may read such a key but not write it.
    * @example
    * const { deleted } = await client.deletePrefix('code:')
    */
@@ -751,8 +751,8 @@ export class CassioClient {
 
   /**
    * Returns a client for the keys of a keyspace. It uses the connections of this client, and sends
-   * no request yet. Calls that name no level have that of this client if you gave it one, and
-   * otherwise that of the keyspace.
+   * no request yet. A call without a consistency level uses this client's level, if you gave the
+   * client one, and otherwise the keyspace's level.
    * @param name 'default' is the keyspace that every cluster has.
    * @throws TypeError if `name` is empty or not text.
    * @example

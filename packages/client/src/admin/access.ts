@@ -208,7 +208,8 @@ export class ClientAccess {
    * @throws CassioError CASSIO_REFUSED if a rule of `ACL SETUSER` withholds this kind of access,
    * and lifting that rule would activate other grants too.
    * @throws TypeError when a grant of keys or channels has no `prefix`.
-   * @example await client.access.grant('shop', { kind: 'read', prefix: 'prices/' })
+   * @example
+   * await client.access.grant('shop', { kind: 'read', prefix: 'prices/' })
    */
   async grant(name: string, grant: GrantRequest, options?: CallOptions): Promise<AccessAnswer> {
     return this.change(name, grantRule('grant', parseGrant(grant)), options)
