@@ -124,8 +124,11 @@ export interface Task {
    * built on one of those writes, that may have been the first attempt, so it must not run again.
    */
   readonly isPlain?: boolean | undefined
-  /** The result of each attempt, by the moment of that attempt's ballot. */
-  readonly results: Map<Moment, unknown>
+  /**
+   * The result of each attempt, by the moment of that attempt's ballot. Undefined if the task has
+   * only one attempt.
+   */
+  readonly results: Map<Moment, unknown> | undefined
   /** The operation belongs to a transaction, or ends one, so it does not wait for locks. */
   readonly seesLocks?: boolean | undefined
   /** The operation's transaction. The operation waits only for locks of other transactions. */
@@ -257,8 +260,8 @@ export function advance(input: AdvanceInput): Advance {
     const earlier = isNew ? undefined : done.find(({ token }) => task.tokens.includes(token))
     if (earlier !== undefined) {
       isDoneBefore = true
-      const isOwn = task.results.has(earlier.at)
-      const result = isOwn ? task.results.get(earlier.at) : resultOf(earlier)
+      const isOwn = task.results?.has(earlier.at)
+      const result = isOwn ? task.results?.get(earlier.at) : resultOf(earlier)
       return { state: 'done', result }
     }
     const [first] = task.tokens
@@ -293,7 +296,7 @@ export function advance(input: AdvanceInput): Advance {
       }
       if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
         done.push({ token: first!, at, result: resultToKeep(task, result, stamp) })
-        task.results.set(at, result)
+        task.results?.set(at, result)
         isAfterPlain &&= task.isPlain === true
       }
       return { state: 'done', result }

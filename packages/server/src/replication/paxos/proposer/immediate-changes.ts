@@ -33,8 +33,6 @@ export interface ImmediateChangesParts {
 const POLL_INTERVAL_MS = 20
 /** These operations are never retried by name, so they need no unique token. */
 const UNNAMED = Object.freeze([NO_STAMP])
-/** Stays empty: only operations that the key's record lists add their results. */
-const NO_RESULTS: Task['results'] = new Map()
 
 /**
  * A fast path for atomic operations: runs one synchronously, if this node is the key's only replica
@@ -78,7 +76,7 @@ export class ImmediateChanges {
       isRepeat: false,
       isNamed: false,
       mayRepeat: true,
-      results: NO_RESULTS,
+      results: undefined,
       run: operation,
     }
     const input = { key, ballot, tasks: [task], wallMs, elements }

@@ -1,4 +1,5 @@
 import type { SimulatedCluster } from '../../../../src'
+import type { Task } from '../../../../src/replication/paxos/operations/advance'
 import { ImmediateChanges } from '../../../../src/replication/paxos/proposer/immediate-changes'
 import { withCluster } from '../../../node/support'
 import { errorText, RespClient } from '../../../protocols/redis/resp-client'
@@ -62,5 +63,28 @@ test('immediate changes: the write finds the disk full: the answer says whether 
     const length = await cluster.run(redis.ask('STRLEN', 'n'))
     if (answer instanceof Error) expect(answer.message).toMatch(/^ERR CASSIO_DISK_FULL/)
     expect(length).toBe(answer instanceof Error ? 1 : 1_000_001)
+  })
+})
+
+test('immediate changes: each follows a plain write: their results do not pile up', async () => {
+  await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+    const redis = await RespClient.dial(cluster)
+    const tasks: Task[] = []
+    const { run } = ImmediateChanges.prototype
+    jest.spyOn(ImmediateChanges.prototype, 'run').mockImplementation(function (
+      this: ImmediateChanges,
+      ...[key, partition, hash, operation, deadlineMs]
+    ) {
+      function noteTask(this: Task, ...args: Parameters<Task['run']>) {
+        tasks.push(this)
+        return operation(...args)
+      }
+      return run.call(this, key, partition, hash, noteTask, deadlineMs)
+    })
+    for (const value of [10, 20, 30]) {
+      await cluster.run(redis.ask('SET', 'n', value))
+      expect(await cluster.run(redis.ask('INCR', 'n'))).toBe(value + 1)
+    }
+    expect(tasks.map(({ results }) => results?.size ?? 0)).toEqual([0, 0, 0])
   })
 })
