@@ -270,13 +270,7 @@ export class RedisCopy {
   }
 
   private async attempt(...[key, isChange, reserve]: Parameters<Work>): Promise<void> {
-    let isReserved = false
-    const reserveOnce = (bytes: number) => {
-      if (isReserved) return undefined
-      isReserved = true
-      return reserve(bytes)
-    }
-    await this.retry(() => whileReplaced(() => this.copy(key, isChange, reserveOnce)))
+    await this.retry(() => whileReplaced(() => this.copy(key, isChange, reserve)))
   }
 
   private async copy(

@@ -19,7 +19,10 @@ interface Job {
 export type Work = (
   key: Buffer,
   isChange: boolean,
-  /** Waits until this many bytes fit within the limit. They are released when the work ends. */
+  /**
+   * Waits until this many bytes fit within the limit. They are released when the work ends. Only
+   * the first call reserves, because a retry could otherwise wait for ever for its own bytes.
+   */
   reserve: (bytes: number) => Promise<void> | undefined,
 ) => Promise<void>
 
@@ -115,12 +118,13 @@ export class KeyQueue {
       const [id, job] = this.queue.next().value as [string, Job]
       this.waiting.delete(id)
       this.running.set(id, job)
-      let bytes = 0
-      const reserve = (more: number) => {
-        bytes += more
-        return this.take(more)
+      let reserved: number | undefined
+      const reserve = (bytes: number) => {
+        if (reserved !== undefined) return undefined
+        reserved = bytes
+        return this.take(bytes)
       }
-      const finish = () => this.finish(id, job, bytes)
+      const finish = () => this.finish(id, job, reserved ?? 0)
       this.work(job.key, job.isChange, reserve).then(finish, (error) => {
         this.fail(error)
         finish()

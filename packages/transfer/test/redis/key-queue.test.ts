@@ -38,6 +38,17 @@ describe('import: queue of changing keys', () => {
     expect([replay, faults, copy]).toEqual([replay, [], source])
   })
 
+  test('work that is retried reserves again: it does not wait for its own bytes', async () => {
+    const done: string[] = []
+    const work = new KeyQueue(async (key, _, reserve) => {
+      for (let attempt = 0; attempt < 3; attempt += 1) await reserve(20 * 1024 * 1024)
+      done.push(key.toString())
+    })
+    for (const name of ['a', 'b']) work.add(Buffer.from(name), false)
+    await turn()
+    expect(done).toEqual(['a', 'b'])
+  })
+
   test('an error: rejects all waiters, and no more work starts', async () => {
     let begun = 0
     const work = new KeyQueue(async () => {
