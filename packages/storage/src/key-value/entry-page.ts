@@ -1,4 +1,4 @@
-import { CELL_HEADER_BYTES, cellKeyLength, cellSize } from '@cassiopeia/protocol'
+import { CELL_HEADER_BYTES, cellKeyLength, cellRecordBytes, cellSize } from '@cassiopeia/protocol'
 
 /** The parts of an entry that are copied from its cell. */
 export interface EntryParts {
@@ -62,7 +62,7 @@ export class EntryPage {
     const keyAt = at + CELL_HEADER_BYTES
     const valueAt = keyAt + cellKeyLength(cell, at)
     const from = this.wanted.key ? keyAt : valueAt
-    const to = this.wanted.value ? at + cellSize(cell, at) : valueAt
+    const to = this.wanted.value ? at + cellSize(cell, at) - cellRecordBytes(cell, at) : valueAt
     const start = isKept ? from : this.copy(cell, from, to)
     const index = this.count
     this.buffers[index] = isKept ? cell : this.buffer

@@ -1,4 +1,12 @@
-import { CassioError, keyHash } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  keyHash,
+  makeSerialCell,
+  NEVER,
+  NO_STAMP,
+  STAMP_BYTES,
+  ValueKind,
+} from '@cassiopeia/protocol'
 import { type KeyRange, keyBelow } from '../../src/key-value/key-range'
 import { all, failureOf, testRandom, texts, world } from './support'
 
@@ -272,4 +280,14 @@ describe('entries: protocol of iterators', () => {
     expect(given).toEqual(Array.from({ length: 15 }, (_, i) => `${i + 11}`))
     expect(await iterator.next()).toEqual({ done: true, value: undefined })
   })
+})
+
+test("entries: a node's cell with a SERIAL record: the value is the same as for get", async () => {
+  const { cells, store } = world()
+  const [key, value] = [bytes('key'), bytes('value')]
+  const record = { changed: NO_STAMP, since: NEVER, fence: NEVER, done: [] }
+  const stamp = Buffer.alloc(STAMP_BYTES, 1)
+  cells.plant(makeSerialCell({ key, value, kind: ValueKind.bytes, expiryMs: 0, stamp, record }))
+  expect(await store.get(key)).toEqual(value)
+  for (const reverse of [false, true]) expect(await all(store.values({ reverse }))).toEqual([value])
 })
