@@ -68,18 +68,14 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
         const { partitionBits } = view.table
         const partition = partitionOfKey(key, partitionBits)
         const { map } = view
-        const replicas = view.rowOf(partition).holders.map((seat) => {
-          const { id, address, rack, datacenter } = map.members.find(
-            (each) => each.id === map.seats[seat],
-          )!
-          return {
-            id,
-            address,
-            rack,
-            datacenter,
-            isLive: seat === view.ownIndex || view.isLive(seat),
-          }
-        })
+        // A removed node stays a holder until its row is changed. The map no longer has its rack.
+        const replicas = view.rowOf(partition).holders.map((seat) => ({
+          id: map.seats[seat],
+          address: view.addressOf(seat),
+          rack: view.memberAt(seat)?.rack,
+          datacenter: view.datacenterOf(seat),
+          isLive: view.isLive(seat),
+        }))
         exchange.sendJson(200, {
           partition,
           epoch: map.epoch,
