@@ -28,13 +28,15 @@ export function guardCommand(
   keyspace: ClientKeyspace,
 ): void {
   // A forwarded write counts as a read, so that even a read-only node carries it out.
-  const use = isForwarded === true ? 'read' : useOf(spec)
+  const use = isForwarded === true ? 'read' : useOf(spec, args)
   // FLUSHALL is about all keyspaces, so it also works if the client's own has been dropped.
   const checked = spec.name === 'flushall' ? node.keyspace : keyspace
   checkRequest(node, use, checked, () => checkCommand(login, spec, args, keyspace))
 }
 
-function useOf({ flags, keys, keysIn }: CommandSpec): KeyUse {
+function useOf({ flags, keys, keysIn, subcommands }: CommandSpec, args: readonly Buffer[]): KeyUse {
+  // A subcommand without arguments, such as HELP, has no key, whatever its command's flags say.
+  if (subcommands !== undefined && args.length === 1) return 'none'
   if (flags.includes('write')) return 'write'
   return (keys ?? keysIn) !== undefined || flags.includes('readonly') ? 'read' : 'none'
 }

@@ -149,6 +149,10 @@ describe('resp keyspaces', () => {
       for (const line of ['GET k', 'SET k v', 'INCR n', 'KEYS *', 'FLUSHDB', 'EVAL return(1) 0']) {
         await root.expect([line, DROPPED])
       }
+      for (const family of ['MEMORY', 'OBJECT', 'XINFO', 'XGROUP']) {
+        expect(await cluster.run(root.client.ask(family, 'HELP'))).toContain('HELP')
+      }
+      await root.expect(['MEMORY USAGE k', DROPPED], ['XGROUP DESTROY k g', DROPPED])
       await root.expect(['PING', 'PONG'], ['SELECT 1', 'OK'], ['GET k', null])
     }))
 
