@@ -33,7 +33,7 @@ export interface DeleteKeysOwner {
 
 export interface DeleteKeysOptions {
   /**
-   * Only keys with this prefix are deleted. Without it, or if it is empty: all keys of the cluster.
+   * Only keys with this prefix are deleted. Without it, or if it is empty: all keys of keyspace 0.
    */
   readonly prefix?: Buffer
   /** The level of the scan and of the deletes. A weaker level is raised to a quorum. */
@@ -47,9 +47,9 @@ export interface DeleteKeysOptions {
 }
 
 /**
- * Deletes all keys, or those that begin with `prefix`, for a client. It scans the cluster, and
- * writes a tombstone for each key that it finds. Its memory is bounded, however many keys there
- * are.
+ * Deletes all keys of keyspace 0, or the keys that begin with `prefix`, for a client. It scans the
+ * cluster, and writes a tombstone for each key that it finds. Its memory is bounded, however many
+ * keys there are.
  *
  * Every value that was acknowledged at QUORUM before the call is gone when it returns, and stays
  * gone even if replicas were away. A value that was acknowledged only at ONE is certain to be found
